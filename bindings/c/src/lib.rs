@@ -68,6 +68,7 @@ pub mod registration;
 pub mod route;
 pub mod runner;
 mod runtime;
+pub mod serving;
 pub mod ticket;
 pub mod txn;
 pub mod view;

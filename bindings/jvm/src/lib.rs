@@ -24,6 +24,7 @@ mod provider;
 mod queue;
 mod recipes;
 mod registration;
+mod serving;
 mod stream;
 mod target;
 mod value;

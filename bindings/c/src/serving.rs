@@ -1,0 +1,1 @@
+//! A server's registration and its drain.
