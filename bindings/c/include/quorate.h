@@ -15,6 +15,7 @@
  *   use it then is undefined, although often found. Everything inside a result lives as long as it.
  * - Threads. All functions may be called from any thread, and all handles used by several at once;
  *   only whoever frees a handle must be the last to use it. Results do not change.
+ *   pthread_cancel() takes effect only after a function has returned, so fire its cancel handle too.
  * - Waiting. Functions that wait take timeout_ms: below 0 (QUORATE_NO_LIMIT) there is no limit but
  *   the client's request timeout, which bounds every call to the servers, though not the wait for a
  *   lock, an item, a barrier or a run; 0 gives up at once if it would wait, but tries those and a
@@ -33,11 +34,12 @@
  *   unless it is 0. Structs that you receive may grow at their end; do not copy or allocate them.
  * - Fork. In a child process everything made before the fork answers QUORATE_FORKED and may be
  *   freed, which does nothing to the parent's; open a new client there.
- * - Exit. exit(), and return from main, closes the clients that are still open, within about two
- *   seconds: instances go at once, and locks are lost. Locks stay renewed until the program's exit
- *   handlers and C++ destructors have run, and are then treated as if the exiting thread had called
- *   quorate_client_close(). After _exit(), abort() or a signal that is not handled, everything goes by
- *   its time to live. The library stays loaded after dlclose().
+ * - Exit. exit(), and return from main, closes the clients that are still open, within about a
+ *   second. The program's exit handlers and C++ destructors run first, and can use them. For those
+ *   that are older than the first client, locks are lost but still renewed, watches have ended, and
+ *   other threads' calls return QUORATE_CLOSED, so that they can be joined. Locks are then treated as
+ *   if the exiting thread had called quorate_client_close(). After _exit(), abort() or a signal that
+ *   is not handled, everything goes by its time to live. The library stays loaded after dlclose().
  */
 
 #ifndef QUORATE_H
@@ -864,6 +866,11 @@ typedef struct quorate_registration_t quorate_registration_t;
  * A followed service, for those who pick often: without the look-up by name.
  */
 typedef struct quorate_service_t quorate_service_t;
+
+/**
+ * A server's life in the registry: it registers through outages, and drains before its port closes.
+ */
+typedef struct quorate_serving_t quorate_serving_t;
 
 /**
  * A transaction under construction: add conditions and operations, then quorate_txn_commit() it.
@@ -2699,6 +2706,16 @@ quorate_code_t quorate_attempts_hedge(const struct quorate_attempts_t *attempts,
 int64_t quorate_attempts_remaining_ms(const struct quorate_attempts_t *attempts);
 
 /**
+ * How long an attempt that starts now may wait for the head of its response, or QUORATE_NO_LIMIT.
+ */
+int64_t quorate_attempts_timeout_ms(const struct quorate_attempts_t *attempts);
+
+/**
+ * Microseconds on a monotonic clock, for timing attempts in standard C, which has no such clock.
+ */
+int64_t quorate_attempts_clock_us(void);
+
+/**
  * Frees the attempts and sets the program's pointer to NULL. Does nothing with NULL.
  */
 void quorate_attempts_free(struct quorate_attempts_t **attempts);
@@ -2963,8 +2980,11 @@ quorate_code_t quorate_client_note_exit_code(const struct quorate_client_t *clie
 
 /**
  * Frees a client and sets the program's pointer to NULL. What was made with it stays usable; when
- * the last of it is freed, what the client does ends in the background, without a wait: close it
- * first to be sure that the servers know. Does nothing with NULL.
+ * the last of it is freed, what the client does ends in the background: close it first to be sure
+ * that the servers know. Does nothing with NULL.
+ *
+ * The library's threads and descriptors end with the last client. If all that was made with it has
+ * been freed, this waits for that, for at most 200 ms.
  */
 void quorate_client_free(struct quorate_client_t **client);
 
@@ -4239,6 +4259,10 @@ void quorate_pick_free(struct quorate_pick_t **pick);
 /**
  * Whether the service can afford one more retry; takes it out of the budget if so. A service that
  * is not followed cannot, nor can anything with wrong arguments.
+ *
+ * Also false if this thread's latest quorate_pick_t has an instance that it was to exclude, and
+ * the thread has reported no pick since: the call has no untried instance left. To retry at the
+ * same instance, ask before the pick.
  */
 bool quorate_may_retry(const struct quorate_client_t *client, const char *service);
 
@@ -4649,8 +4673,9 @@ int32_t quorate_pick_retry_on(const struct quorate_pick_t *pick);
  * Whether to retry a call whose last attempt ended with this quorate_outcome_t, as the HTTP
  * adapters of the other SDKs decide it. `attempts_made` includes the first, `elapsed_ms` counts
  * from the start of the first, and `idempotent` says whether the call may safely run twice. Before
- * retrying, pick again with the tried ids excluded, and check quorate_may_retry(). False with
- * wrong arguments.
+ * retrying, report the attempt, pick again with the tried ids excluded, and then check
+ * quorate_may_retry() on the same thread, which ends the call when no untried instance is left.
+ * False with wrong arguments. For libcurl, quorate_curl.h does all that.
  */
 bool quorate_pick_should_retry(const struct quorate_pick_t *pick,
                                int32_t outcome,
@@ -4732,6 +4757,63 @@ quorate_code_t quorate_run_schedule(const struct quorate_client_t *client,
  */
 void quorate_job_set_error(const struct quorate_lock_t *lock,
                            const char *text);
+
+/**
+ * Registers a server that listens, in the background and however long an outage lasts. Never waits.
+ * The arguments are those of quorate_register(). A later refusal is logged as a warning, and returned by
+ * quorate_serving_registered(). Call quorate_serving_note_call() for each request, and
+ * quorate_serving_drain() before the port closes. Free the handle with quorate_serving_free().
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED, QUORATE_FORKED.
+ */
+quorate_code_t quorate_serving_open(const struct quorate_client_t *client,
+                                    const char *service,
+                                    const char *address,
+                                    const struct quorate_instance_options_t *options,
+                                    struct quorate_serving_t **serving,
+                                    struct quorate_error_t **error);
+
+/**
+ * Waits until the server is registered, at most `timeout_ms`; the attempts continue after a timeout. The
+ * registration serves for updates and health checks, and is NULL once the server has begun to leave. Free it
+ * with quorate_registration_free(), which does not deregister this one.
+ *
+ * Errors: the registry's refusal, such as QUORATE_PERMISSION_DENIED; QUORATE_TIMEOUT, QUORATE_CANCELLED,
+ * QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT.
+ */
+quorate_code_t quorate_serving_registered(const struct quorate_serving_t *serving,
+                                          int64_t timeout_ms,
+                                          struct quorate_cancel_t *cancel,
+                                          struct quorate_registration_t **registration,
+                                          struct quorate_error_t **error);
+
+/**
+ * Notes that a request or a connection has arrived. It takes no lock, and any thread may call it. Returns
+ * whether the drain has begun: an HTTP/1 server then responds with `Connection: close`, because closing an
+ * idle connection later would race with the caller's next request. Returns false for NULL.
+ */
+bool quorate_serving_note_call(const struct quorate_serving_t *serving);
+
+/**
+ * Deregisters the server, and waits until no call has arrived for 1 s: at least 250 ms and at most 3 s,
+ * after up to 2 s for the deregistration. Keep serving meanwhile. After QUORATE_OK, close the port and finish
+ * the requests in flight. An outage is no error.
+ *
+ * After QUORATE_TIMEOUT or QUORATE_CANCELLED, the next call continues the drain. So an event loop calls it
+ * with a `timeout_ms` of 0 about every 50 ms, after it has read its sockets, until it returns QUORATE_OK.
+ *
+ * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
+ */
+quorate_code_t quorate_serving_drain(struct quorate_serving_t *serving,
+                                     int64_t timeout_ms,
+                                     struct quorate_cancel_t *cancel,
+                                     struct quorate_error_t **error);
+
+/**
+ * Frees a serving handle and sets the program's pointer to NULL. A server that has not drained is
+ * deregistered in the background. Does nothing with NULL.
+ */
+void quorate_serving_free(struct quorate_serving_t **serving);
 
 /**
  * Picks an instance like quorate_service_pick_call(), but the result is two numbers, and nothing has to be freed. Both
