@@ -1,6 +1,8 @@
-//! Retries of one request, for the adapters of bindings to other languages. Picks are returned as numeric tickets.
+//! Retries of one request, for `quorate_curl.h` and the adapters of other languages. Picks are returned as numeric tickets.
 
 use std::ffi::c_char;
+use std::sync::LazyLock;
+use std::time::Instant;
 
 use antidote::Mutex;
 use quorate::Error;
@@ -238,6 +240,23 @@ pub unsafe extern "C" fn quorate_attempts_remaining_ms(attempts: *const quorate_
     // SAFETY: the crate's contract for callers.
     let attempts = unsafe { peek(attempts) };
     rounded_up(plain(None, || attempts?.get().ok()?.lock().remaining()))
+}
+
+/// How long an attempt that starts now may wait for the head of its response, or QUORATE_NO_LIMIT.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_attempts_timeout_ms(attempts: *const quorate_attempts_t) -> i64 {
+    // SAFETY: the crate's contract for callers.
+    let attempts = unsafe { peek(attempts) };
+    rounded_up(plain(None, || {
+        attempts?.get().ok()?.lock().attempt_timeout()
+    }))
+}
+
+/// Microseconds on a monotonic clock, for timing attempts in standard C, which has no such clock.
+#[unsafe(no_mangle)]
+pub extern "C" fn quorate_attempts_clock_us() -> i64 {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    plain(0, || ORIGIN.elapsed().as_micros() as i64)
 }
 
 /// Frees the attempts and sets the program's pointer to NULL. Does nothing with NULL.

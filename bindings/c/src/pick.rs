@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use quorate::{Error, Instance, Outcome, PickOptions, Why};
-use quorate_bridge::Inherited;
+use quorate_bridge::{Inherited, repeat};
 
 use crate::arguments::{self, Options, bytes, initialise, invalid, place, text, texts, timeout};
 use crate::call::{quorate_call_t, with_call};
@@ -224,8 +224,7 @@ pub unsafe extern "C" fn quorate_pick_call(
             let client = self::client(client)?;
             let service = text(service, "service")?;
             place.put(with_call(call, |call| {
-                with_options(options, |options| client.pick_call(service, options, call))
-                    .map(handle)
+                pick_handle(options, |options| client.pick_call(service, options, call))
             })?);
             Ok(())
         })
@@ -263,7 +262,7 @@ pub unsafe extern "C" fn quorate_service_pick_call(
             let place = place(pick, "pick")?;
             let service = self::service(service)?;
             place.put(with_call(call, |call| {
-                with_options(options, |options| service.pick_call(options, call)).map(handle)
+                pick_handle(options, |options| service.pick_call(options, call))
             })?);
             Ok(())
         })
@@ -302,11 +301,22 @@ pub(crate) unsafe fn with_options(
     }
 }
 
-/// A new handle that owns a pick.
-fn handle(picked: quorate::Pick) -> *mut quorate_pick_t {
+/// Picks like [`with_options`], and returns a new handle that owns the pick.
+///
+/// # Safety
+/// As [`with_options`].
+unsafe fn pick_handle(
+    options: *const quorate_pick_options_t,
+    pick: impl FnOnce(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
+) -> Result<*mut quorate_pick_t, Error> {
+    let noting = |options: &PickOptions<'_>| {
+        pick(options).inspect(|picked| repeat::note_pick(picked, options.exclude_ids))
+    };
+    // SAFETY: as the caller promises.
+    let picked = unsafe { with_options(options, noting) }?;
     let mut chosen = Pick::describing(&picked);
     chosen.pick = Mutex::new(Some(Inherited::new(picked)));
-    give(chosen)
+    Ok(give(chosen))
 }
 
 /// Where to call: `host:port`. The text lives as long as the pick. NULL for no pick.
@@ -405,6 +415,7 @@ pub unsafe extern "C" fn quorate_pick_report(
         entry(error, || {
             let chosen = borrow(pick)?;
             let (outcome, latency) = report(outcome, latency_us, retry_after_ms)?;
+            repeat::note_report();
             let first = chosen.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report(outcome, latency);
@@ -427,6 +438,7 @@ pub unsafe extern "C" fn quorate_pick_report_refused(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
+            repeat::note_report();
             let first = borrow(pick)?.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report_refused();
@@ -447,6 +459,10 @@ pub unsafe extern "C" fn quorate_pick_free(pick: *mut *mut quorate_pick_t) {
 
 /// Whether the service can afford one more retry; takes it out of the budget if so. A service that
 /// is not followed cannot, nor can anything with wrong arguments.
+///
+/// Also false if this thread's latest quorate_pick_t has an instance that it was to exclude, and
+/// the thread has reported no pick since: the call has no untried instance left. To retry at the
+/// same instance, ask before the pick.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_may_retry(
     client: *const quorate_client_t,
@@ -455,7 +471,10 @@ pub unsafe extern "C" fn quorate_may_retry(
     plain(false, || {
         // SAFETY: as the crate's page asks of every caller.
         let (client, service) = unsafe { (self::client(client), text(service, "service")) };
-        matches!((client, service), (Ok(client), Ok(service)) if client.may_retry(service))
+        let (Ok(client), Ok(service)) = (client, service) else {
+            return false;
+        };
+        repeat::may_retry(|| client.may_retry(service))
     })
 }
 
@@ -465,6 +484,6 @@ pub unsafe extern "C" fn quorate_service_may_retry(service: *const quorate_servi
     plain(false, || {
         // SAFETY: as the crate's page asks of every caller.
         let service = unsafe { self::service(service) };
-        matches!(service, Ok(service) if service.may_retry())
+        service.is_ok_and(|service| repeat::may_retry(|| service.may_retry()))
     })
 }
