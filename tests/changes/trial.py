@@ -139,7 +139,8 @@ class Site:
     async def release(self, trial: Trial, fleet: list[Program]) -> Result:
         kind = trial.kind
         # The last step can tell usual failures from new ones only by the calls before the release.
-        for _ in range(5 if kind.old else 1):
+        # Only those calls tell a slow version from a slow host, too.
+        for _ in range(5 if kind.old or kind.name == "slow" else 1):
             assert await becomes_usual(trial), "the service fails before the release"
         first = len(trial.calls)
         if trial.way == "rollout":

@@ -15,7 +15,7 @@ use super::measures::{Measure, Periods, Series, joined};
 use super::past::{MIN_CALLS, Past, borrowed, old_trouble, pooled, raised, standing_out};
 use super::sources::{REPORT_DELAY_MS, Subject};
 use crate::checks::{Checks, LATENCY, MADE_CALLS, SERVED_CALLS};
-use crate::evidence::{FAILING_RATE, MAX_UNSUCCESSFUL};
+use crate::evidence::MAX_UNSUCCESSFUL;
 use crate::judge::{ROLLBACK_SCORE, Rate, Sides};
 use crate::outages::Outages;
 
@@ -26,6 +26,8 @@ const ASSUMED: Rate = Rate {
 };
 /// Among so many hosts, one that alone is bad has trouble of its own, and all being bad is no coincidence.
 const MIN_PEERS: usize = 3;
+/// The share of failed responses up to which a host may be healthy, and only worse than others.
+const UNRELIABLE_HOST: f64 = 0.05;
 /// Each part of a bad time has so many times the usual rate: a little below [`super::WORSE`], since parts vary by chance.
 const PART_FACTOR: f64 = 2.5;
 /// Trouble that has begun within a period raises its rate by less than a whole bad period does.
@@ -165,9 +167,12 @@ impl Comparison<'_> {
 
         let needed = subject.needed_calls(self.canary.len(), !is_alone);
         let stand_in = borrowed(others_now, self.canary.len(), measure);
-        let usual = self
-            .usual
-            .unwrap_or(if is_alone { ASSUMED } else { stand_in });
+        let usual = match self.usual {
+            usual if is_alone => usual.unwrap_or(ASSUMED),
+            Some(usual) if usual.bad > 0 || measure == Measure::Slow => usual,
+            // A short past without a failure must not excuse more than no past does.
+            usual => usual.unwrap_or_default().plus(stand_in),
+        };
         let mut score = self.against_past(now, usual);
         let (mut canary, mut stable, mut outage) = (total(&own), past.usual, Rate::default());
         let mut counts = format!("{} of {}", canary.bad, canary.calls);
@@ -268,13 +273,15 @@ impl Comparison<'_> {
         (self.usual.is_some() || is_dead) && (!was_bad || (now.calls > 0 && !is_bad(&now)))
     }
 
-    /// Whether a host or two without a past may always have been this slow or unreliable. A host that fails many of its
-    /// responses is too rare to assume, unless no source has a past, as after a restart of all servers.
+    /// Whether a host or two without a past may always have been this slow or unreliable. Worse than [`UNRELIABLE_HOST`]
+    /// is too rare to assume for its responses, unless the past that would have shown it is lost.
     fn may_be_the_hosts(&self, all: Rate) -> bool {
         let varies_by_host = match self.measure {
             Measure::Slow => self.subject.step.plan.slow_micros == 0,
-            _ if self.subject.check == MADE_CALLS || self.subject.is_new() => !all.is_mostly_bad(),
-            _ => all.ratio() < FAILING_RATE,
+            _ if self.subject.check == MADE_CALLS || self.subject.has_lost_past() => {
+                !all.is_mostly_bad()
+            }
+            _ => all.ratio() < UNRELIABLE_HOST,
         };
         let new = self.canary.iter().filter(|series| series.before.is_empty());
         let theirs: Rate = new.clone().map(|series| total(&series.since)).sum();

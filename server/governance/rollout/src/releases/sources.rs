@@ -61,17 +61,14 @@ pub(super) fn services(step: &Step<'_>) -> Vec<ServiceKey> {
 }
 
 impl Subject<'_> {
-    /// Whether all of its known calls are later than the release's start.
-    pub(super) fn is_new(&self) -> bool {
-        let start_ms = self
-            .step
-            .observation
-            .now_ms
-            .saturating_sub(self.step.release_ms);
-        let is_later = |source: &Source| source.recent.iter().all(|point| point.from_ms > start_ms);
-        self.sources
-            .iter()
-            .all(|source| source.is_new && is_later(source))
+    /// Whether its known calls begin well after the release has, as after a restart of all servers.
+    pub(super) fn has_lost_past(&self) -> bool {
+        let step = self.step;
+        let ago_ms = step
+            .release_ms
+            .saturating_sub(step.lasting_ms / 2 + step.grace_ms);
+        let is_later = |point: &TrafficPoint| point.from_ms + ago_ms > step.observation.now_ms;
+        self.points().all(is_later)
     }
 
     pub(super) fn points(&self) -> impl Iterator<Item = &TrafficPoint> {
