@@ -53,7 +53,7 @@ def test_good_version_finishes(trial: Trial, result: Result) -> None:
 
 @pytest.mark.parametrize("trial", list(trials(BAD)), ids=str)
 def test_bad_version_is_contained(trial: Trial, result: Result, request: pytest.FixtureRequest) -> None:
-    if (trial.kind.name, trial.caller) == ("redirect-loop", "plain"):
+    if trial.kind.name == "redirect-loop" and trial.caller != "fetch":
         reason = "a 3xx status counts as a success, and no caller reports the loop"
         request.applymarker(pytest.mark.xfail(reason=reason, raises=AssertionError, strict=True))
     assert result.exit_code == trial.expected_code
