@@ -7,6 +7,14 @@ import "C"
 
 import "context"
 
+// nativeForBarrier rejects limits, which the library would ignore.
+func (o HoldOptions) nativeForBarrier(k *call) *C.quorate_hold_options_t {
+	if o.Limits != nil {
+		k.reject("a barrier or double barrier takes no Limits")
+	}
+	return o.native(k, nil)
+}
+
 // Barrier blocks its waiters while it is set or held.
 type Barrier struct {
 	client *Client
@@ -41,7 +49,7 @@ func (b *Barrier) Remove(ctx context.Context) (removed bool, err error) {
 // It fails with [ErrConflict] if the barrier is set or held.
 func (b *Barrier) Hold(ctx context.Context, options *HoldOptions) (*Lock, error) {
 	return asLock(b.client.acquire(ctx, func(k *call, hold **C.quorate_lock_t) C.quorate_code_t {
-		return C.quorate_barrier_hold(b.client.handle.in(k), k.text(b.name), orZero(options).native(k),
+		return C.quorate_barrier_hold(b.client.handle.in(k), k.text(b.name), orZero(options).nativeForBarrier(k),
 			k.timeout, k.cancel, hold, k.err)
 	}))
 }
@@ -89,7 +97,7 @@ func (b *DoubleBarrier) TryEnter(ctx context.Context) (*Participant, error) {
 func (b *DoubleBarrier) enter(ctx context.Context, wait waitMode) (*Participant, error) {
 	g, err := b.client.acquire(ctx, func(k *call, participant **C.quorate_lock_t) C.quorate_code_t {
 		return C.quorate_double_barrier_enter(b.client.handle.in(k), k.text(b.name), k.uint32(b.count, "the count"),
-			b.options.native(k), wait.timeout(k), k.cancel, participant, k.err)
+			b.options.nativeForBarrier(k), wait.timeout(k), k.cancel, participant, k.err)
 	})
 	if err != nil {
 		return nil, err

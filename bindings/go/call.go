@@ -21,6 +21,7 @@ type call struct {
 	cancel  *C.quorate_cancel_t
 	err     **C.quorate_error_t
 	pinner  runtime.Pinner
+	loan    *loan // Entered until the C function has returned.
 }
 
 // rejection is the panic with which a conversion aborts its call. It never leaves [call.run].
@@ -41,6 +42,10 @@ func invoke(f func(k *call) C.quorate_code_t) error {
 // run calls f, which passes k.err to a C function.
 func (k *call) run(f func(k *call) C.quorate_code_t) (code C.quorate_code_t, err error) {
 	defer func() {
+		if k.loan != nil {
+			k.loan.leave()
+			k.loan = nil
+		}
 		switch aborted := recover().(type) {
 		case nil:
 		case rejection:
@@ -149,12 +154,26 @@ func milliseconds(d time.Duration) C.int64_t {
 	return whole
 }
 
-// ttl rejects what is most likely a number of seconds without its unit.
-func (k *call) ttl(d time.Duration) time.Duration {
+// seconds rejects what is most likely a number of seconds without its unit.
+func (k *call) seconds(name string, d time.Duration) time.Duration {
 	if d > 0 && d < time.Millisecond {
-		k.reject("the TTL is %v; for seconds, multiply it by time.Second", d)
+		k.reject("%s is %v; for seconds, multiply it by time.Second", name, d)
 	}
 	return d
+}
+
+func (k *call) ttl(d time.Duration) time.Duration { return k.seconds("the TTL", d) }
+
+// setOptional overwrites the default of an option for which zero is a value, unless d is nil.
+func (k *call) setOptional(option *C.int64_t, name string, d *time.Duration) {
+	if d == nil {
+		return
+	}
+	// The library would take -1 ms for QUORATE_UNSET.
+	if *d < 0 {
+		k.reject("%s is negative: %v", name, *d)
+	}
+	*option = milliseconds(*d)
 }
 
 // setDuration overwrites the default of an option, unless d is zero.

@@ -23,3 +23,15 @@ func recovering(what string, f func() error) (err error) {
 	}()
 	return f()
 }
+
+// isolated is recovering on a goroutine of its own, so that [runtime.Goexit] is an error too, and
+// never unwinds a caller that C has called.
+func isolated(what string, f func() error) error {
+	result := make(chan error)
+	go func() {
+		err := fmt.Errorf("%s called runtime.Goexit", what)
+		defer func() { result <- err }()
+		err = recovering(what, f)
+	}()
+	return <-result
+}

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"context"
+	"errors"
 	"unsafe"
 )
 
@@ -38,17 +39,75 @@ func (e *Election) TryCampaign(ctx context.Context, value []byte) (*Leadership, 
 
 func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*Leadership, error) {
 	c := e.client
-	var leadership *C.quorate_leadership_t
-	err := c.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(k),
-			wait.timeout(k), k.cancel, pin(k, &leadership), k.err)
-	})
+	limits, err := c.supervise(e.options.Limits)
 	if err != nil {
 		return nil, err
 	}
+	var leadership *C.quorate_leadership_t
+	err = c.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(k, limits),
+			wait.timeout(k), k.cancel, pin(k, &leadership), k.err)
+	})
+	var l *Leadership
+	if err == nil {
+		l, err = e.newLeadership(leadershipType.own(leadership))
+	}
+	if err != nil {
+		limits.stop()
+		return nil, err
+	}
+	stopAfter(limits, l.holding, l.handle)
+	return l, nil
+}
+
+// Run calls job whenever this program becomes the leader, also after outages. Observers then see value.
+//
+// The job must return when its context ends, which it does on a loss. While a server has the lease,
+// no other leader starts before that. The next campaign then begins, as it does if an outage has
+// caused the job's error. Otherwise Run resigns, and returns the job's result; a panic becomes an error.
+//
+// When ctx ends, the job sees a loss, and Run fails with the context's error after the job has returned.
+func (e *Election) Run(ctx context.Context, value []byte, job func(context.Context, *Leadership) error) error {
+	if job == nil {
+		return nilJob()
+	}
+	limits, err := e.client.supervise(e.options.Limits)
+	if err != nil {
+		return err
+	}
+	defer limits.stop()
+	var result C.quorate_code_t
+	loop := func(k *call, userData unsafe.Pointer) C.quorate_code_t {
+		result = C.quorate_run_as_leader(e.client.handle.in(k), k.text(e.name), k.bytes(value), size(value),
+			e.options.native(k, limits), k.cancel, leaderJob, userData, k.err)
+		return result
+	}
+	var lastCode C.int32_t
+	var lastErr error
+	err = runLoop(ctx, loop, func(t turn) C.int32_t {
+		lent := lentHandle(t.leadership)
+		defer lent.loan.end()
+		l, err := e.newLeadership(lent)
+		if lastCode, lastErr = C.QUORATE_CLOSED, err; err == nil {
+			lastCode, lastErr = l.runJob(ctx, func(ctx context.Context) error { return job(ctx, l) })
+		}
+		return lastCode
+	})
+	switch {
+	case ctx.Err() != nil && (err == nil || errors.Is(err, ErrCancelled)):
+		return contextError(ctx)
+	case err != nil && lastErr != nil && (C.int32_t(result) == lastCode || result == C.QUORATE_FAILED_PRECONDITION && lastCode == ownFailure):
+		// The library repeats only the code of the job's error.
+		return lastErr
+	}
+	return err
+}
+
+func (e *Election) newLeadership(held *handle[*C.quorate_leadership_t]) (l *Leadership, err error) {
+	leadership := held.ptr
 	var keySize C.size_t
 	key := C.quorate_leadership_key(leadership, &keySize)
-	l := new(Leadership)
+	l = &Leadership{handle: held}
 	l.name, l.key, l.token = e.name, goString(key, keySize), int64(C.quorate_leadership_token(leadership))
 	l.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
 		return C.quorate_leadership_put(l.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
@@ -56,7 +115,7 @@ func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*
 	l.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
 		return C.quorate_leadership_txn(l.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
 	}
-	if l.holding, l.handle, err = leadershipType.hold(c, leadership, l.loss()); err != nil {
+	if l.holding, err = leadershipType.track(e.client, held, l.loss()); err != nil {
 		return nil, err
 	}
 	return l, nil

@@ -7,7 +7,6 @@ import "C"
 
 import (
 	"context"
-	"runtime"
 	"sync"
 	"time"
 	"unsafe"
@@ -18,12 +17,16 @@ type HoldOptions struct {
 	// TTL is how long the hold outlives a program that vanishes. It is rounded up to whole seconds,
 	// and the server may raise it. Less than 1 ms is an error. The default is 10 s.
 	TTL time.Duration
+	// Limits end the hold although this program is alive. Barriers and double barriers take none.
+	Limits *HoldLimits
 }
 
-func (o HoldOptions) native(k *call) *C.quorate_hold_options_t {
+// native takes the supervision of o.Limits.
+func (o HoldOptions) native(k *call, limits *supervision) *C.quorate_hold_options_t {
 	to := new(C.quorate_hold_options_t)
 	C.quorate_hold_options_init(to, C.sizeof_quorate_hold_options_t)
 	setDuration(&to.ttl_ms, k.ttl(o.TTL))
+	to.max_hold_ms, to.check = limits.native(k)
 	return to
 }
 
@@ -38,6 +41,8 @@ type holding struct {
 	unsubscribe func()
 	ended       context.Context
 	end         context.CancelCauseFunc
+	// afterRelease may be nil. It is set before the program gets the guard.
+	afterRelease func()
 }
 
 // holdingType has the C functions of a kind of handle, which cgo cannot pass as values.
@@ -50,21 +55,19 @@ type holdingType[P any] struct {
 	releaseAtClose func(P)
 }
 
-// hold takes ownership of a handle, and starts to track it. loss is the cause that a loss gives to contexts.
-func (t holdingType[P]) hold(c *Client, held P, loss *Error) (*holding, *handle[P], error) {
-	owned := newHandle(held, t.free)
+func (t holdingType[P]) own(held P) *handle[P] { return newHandle(held, t.free) }
+
+// track starts to track a handle. loss is the cause that a loss gives to contexts.
+func (t holdingType[P]) track(c *Client, held *handle[P], loss *Error) (*holding, error) {
 	h := &holding{client: c, lost: make(chan struct{})}
 	h.ended, h.end = context.WithCancelCause(context.Background())
-	h.checkLost = func() bool {
-		defer runtime.KeepAlive(owned)
-		return bool(t.isLost(owned.ptr))
+	h.checkLost = func() (isLost bool) {
+		held.use(func(p P) { isLost = bool(t.isLost(p)) })
+		return isLost
 	}
 	if t.releaseAtClose != nil {
 		h.acquirer = currentGoroutine()
-		c.guards.Store(h, func() {
-			defer runtime.KeepAlive(owned)
-			t.releaseAtClose(owned.ptr)
-		})
+		c.guards.Store(h, func() { held.use(t.releaseAtClose) })
 	}
 	h.markLost = sync.OnceFunc(func() {
 		c.guards.Delete(h)
@@ -72,11 +75,11 @@ func (t holdingType[P]) hold(c *Client, held P, loss *Error) (*holding, *handle[
 		close(h.lost)
 	})
 	notify := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		return t.notify(k, owned.in(k), queue, userData, watch)
+		return t.notify(k, held.in(k), queue, userData, watch)
 	}
 	var err error
 	h.unsubscribe, err = c.notify(notify, func(*C.quorate_event_t) { h.markLost() })
-	return h, owned, err
+	return h, err
 }
 
 // IsLost reports whether it was lost: it could not be renewed in time, another client ended it, or
@@ -118,22 +121,41 @@ func (h *holding) Context(parent context.Context) (ctx context.Context, cancel c
 	})
 }
 
-// release awaits a call that ends the hold, whatever its result.
+// release awaits a call that ends the hold, whatever its result, unless an argument is invalid.
 func (h *holding) release(ctx context.Context, f func(k *call) C.quorate_code_t) error {
+	h.IsLost() // Records a loss whose event was still in the queue.
+	called, accepted := false, false
+	begin := func(k *call) C.quorate_code_t {
+		called = true
+		code := f(k)
+		if accepted = code != C.QUORATE_INVALID_ARGUMENT; accepted {
+			h.untrack()
+		}
+		return code
+	}
+	err := h.client.awaitRelease(ctx, begin)
+	if !called && h.acquirer != "" {
+		// The client is closed and has no event loop, but the guard may be waiting for the end of its work.
+		// The library bounds this blocking call.
+		err = invoke(begin)
+	}
+	// Only afterwards, because ctx may derive from Context.
+	if accepted || !called {
+		h.finish()
+	}
+	return err
+}
+
+func (h *holding) untrack() {
 	h.unsubscribe()
 	h.client.guards.Delete(h)
-	h.IsLost() // Records a loss whose event was still in the queue.
-	// Only afterwards, because ctx may derive from Context.
-	defer h.end(nil)
-	started := false
-	err := h.client.awaitRelease(ctx, func(k *call) C.quorate_code_t {
-		started = true
-		return f(k)
-	})
-	if started || h.acquirer == "" {
-		return err
+}
+
+// finish ends the contexts and the tracking of a hold whose work is over.
+func (h *holding) finish() {
+	h.untrack()
+	h.end(nil)
+	if h.afterRelease != nil {
+		h.afterRelease()
 	}
-	// The client is closed and has no event loop, but the guard may be waiting for the end of its work.
-	// The library bounds this blocking call.
-	return invoke(f)
 }

@@ -37,9 +37,9 @@ func (c *Client) Lease(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &Lease{id: int64(C.quorate_lease_id(lease)), ttl: duration(C.quorate_lease_ttl_ms(lease))}
+	l := &Lease{handle: leaseType.own(lease), id: int64(C.quorate_lease_id(lease)), ttl: duration(C.quorate_lease_ttl_ms(lease))}
 	loss := newError(ErrSessionExpired, "the lease has ended", "grant a new lease")
-	if l.holding, l.handle, err = leaseType.hold(c, lease, loss); err != nil {
+	if l.holding, err = leaseType.track(c, l.handle, loss); err != nil {
 		return nil, err
 	}
 	return l, nil

@@ -11,7 +11,7 @@ import (
 	"unsafe"
 )
 
-// guard is a quorate_lock_t: a lock, a permit, a claim, a barrier's hold, a participant or a run.
+// guard is a quorate_lock_t: a lock, a permit, a claim, a barrier's hold, a participant, a run or a partition.
 type guard struct {
 	grant
 	handle *handle[*C.quorate_lock_t]
@@ -33,9 +33,34 @@ func (c *Client) acquire(ctx context.Context, request func(*call, **C.quorate_lo
 	if lock == nil {
 		return nil, err
 	}
+	return c.newGuard(guardType.own(lock))
+}
+
+// holdRequest is a C call that takes hold options and grants a guard.
+type holdRequest func(k *call, hold *C.quorate_hold_options_t, lock **C.quorate_lock_t) C.quorate_code_t
+
+// acquireLimited is acquire under the limits in options.
+func (c *Client) acquireLimited(ctx context.Context, options HoldOptions, request holdRequest) (*guard, error) {
+	limits, err := c.supervise(options.Limits)
+	if err != nil {
+		return nil, err
+	}
+	g, err := c.acquire(ctx, func(k *call, lock **C.quorate_lock_t) C.quorate_code_t {
+		return request(k, options.native(k, limits), lock)
+	})
+	if g == nil {
+		limits.stop()
+		return nil, err
+	}
+	stopAfter(limits, g.holding, g.handle)
+	return g, nil
+}
+
+func (c *Client) newGuard(held *handle[*C.quorate_lock_t]) (g *guard, err error) {
+	lock := held.ptr
 	var keySize C.size_t
 	key := C.quorate_lock_key(lock, &keySize)
-	g := new(guard)
+	g = &guard{handle: held}
 	g.name, g.key, g.token = C.GoString(C.quorate_lock_name(lock)), goString(key, keySize), int64(C.quorate_lock_token(lock))
 	g.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
 		return C.quorate_lock_put(g.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
@@ -43,7 +68,7 @@ func (c *Client) acquire(ctx context.Context, request func(*call, **C.quorate_lo
 	g.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
 		return C.quorate_lock_txn(g.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
 	}
-	if g.holding, g.handle, err = guardType.hold(c, lock, g.loss()); err != nil {
+	if g.holding, err = guardType.track(c, held, g.loss()); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -77,14 +102,15 @@ type LockOptions struct {
 	// Shared takes the lock as a reader, which excludes only writers. A reader waits for the writers
 	// that arrived before it.
 	Shared bool
+	// Limits end the hold although this program is alive.
+	Limits *HoldLimits
 }
 
 // Lock waits for a lock, in the order of arrival. Once the call has reached a server, it outlasts an
 // outage. Locks are not reentrant.
 func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
 	o := orZero(options)
-	return asLock(c.acquire(ctx, func(k *call, lock **C.quorate_lock_t) C.quorate_code_t {
-		hold := HoldOptions{o.TTL}.native(k)
+	return asLock(c.acquireLimited(ctx, HoldOptions{o.TTL, o.Limits}, func(k *call, hold *C.quorate_hold_options_t, lock **C.quorate_lock_t) C.quorate_code_t {
 		if o.Shared {
 			return C.quorate_lock_shared(c.handle.in(k), k.text(name), hold, k.timeout, k.cancel, lock, k.err)
 		}
@@ -95,8 +121,7 @@ func (c *Client) Lock(ctx context.Context, name string, options *LockOptions) (*
 // TryLock is [Client.Lock], but fails with [ErrConflict] instead of waiting for other holders.
 func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions) (*Lock, error) {
 	o := orZero(options)
-	return asLock(c.acquire(ctx, func(k *call, lock **C.quorate_lock_t) C.quorate_code_t {
-		hold := HoldOptions{o.TTL}.native(k)
+	return asLock(c.acquireLimited(ctx, HoldOptions{o.TTL, o.Limits}, func(k *call, hold *C.quorate_hold_options_t, lock **C.quorate_lock_t) C.quorate_code_t {
 		if o.Shared {
 			return C.quorate_try_lock_shared(c.handle.in(k), k.text(name), hold, k.timeout, k.cancel, lock, k.err)
 		}
@@ -107,16 +132,14 @@ func (c *Client) TryLock(ctx context.Context, name string, options *LockOptions)
 // Semaphore waits for one of limit permits (1 to 10,000), like [Client.Lock]. It fails with
 // [ErrConflict] if the semaphore is in use with another limit.
 func (c *Client) Semaphore(ctx context.Context, name string, limit int, options *HoldOptions) (*Lock, error) {
-	return asLock(c.acquire(ctx, func(k *call, permit **C.quorate_lock_t) C.quorate_code_t {
-		return C.quorate_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"),
-			orZero(options).native(k), k.timeout, k.cancel, permit, k.err)
+	return asLock(c.acquireLimited(ctx, orZero(options), func(k *call, hold *C.quorate_hold_options_t, permit **C.quorate_lock_t) C.quorate_code_t {
+		return C.quorate_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"), hold, k.timeout, k.cancel, permit, k.err)
 	}))
 }
 
 // TrySemaphore is [Client.Semaphore], but fails with [ErrConflict] if no permit is free.
 func (c *Client) TrySemaphore(ctx context.Context, name string, limit int, options *HoldOptions) (*Lock, error) {
-	return asLock(c.acquire(ctx, func(k *call, permit **C.quorate_lock_t) C.quorate_code_t {
-		return C.quorate_try_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"),
-			orZero(options).native(k), k.timeout, k.cancel, permit, k.err)
+	return asLock(c.acquireLimited(ctx, orZero(options), func(k *call, hold *C.quorate_hold_options_t, permit **C.quorate_lock_t) C.quorate_code_t {
+		return C.quorate_try_semaphore(c.handle.in(k), k.text(name), k.uint32(limit, "the limit"), hold, k.timeout, k.cancel, permit, k.err)
 	}))
 }

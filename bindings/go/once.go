@@ -58,9 +58,9 @@ func (o *Once) TryAcquire(ctx context.Context, scheduled time.Time) (*Run, error
 }
 
 func (o *Once) acquire(ctx context.Context, scheduled time.Time, wait waitMode) (*Run, error) {
-	g, err := o.client.acquire(ctx, func(k *call, run **C.quorate_lock_t) C.quorate_code_t {
+	g, err := o.client.acquireLimited(ctx, o.options, func(k *call, hold *C.quorate_hold_options_t, run **C.quorate_lock_t) C.quorate_code_t {
 		return C.quorate_once_acquire(o.client.handle.in(k), k.text(o.name), C.int64_t(scheduled.UnixMilli()),
-			o.options.native(k), wait.timeout(k), k.cancel, run, k.err)
+			hold, wait.timeout(k), k.cancel, run, k.err)
 	})
 	if g == nil {
 		return nil, err

@@ -7,12 +7,13 @@ import "C"
 
 import (
 	"context"
+	"runtime"
 	"time"
 )
 
-// QueueOptions are a work queue's settings. All but TTL are stored with the queue: a zero field
-// follows the stored value, and calls fail with [ErrConflict] if another value is stored. A queue
-// with conditions hands out items once any of them has been met.
+// QueueOptions are a work queue's settings. All but TTL and Limits are stored with the queue: a
+// zero field follows the stored value, and calls fail with [ErrConflict] if another value is stored.
+// A queue with conditions hands out items once any of them has been met.
 type QueueOptions struct {
 	// TTL is how long a claim outlives a consumer that vanishes. The default is 10 s.
 	TTL time.Duration
@@ -27,9 +28,11 @@ type QueueOptions struct {
 	OpensOnItem string
 	// OpensOnRelease is the condition that [Queue.Release] has been called.
 	OpensOnRelease bool
+	// Limits end a claim whose consumer hangs.
+	Limits *HoldLimits
 }
 
-func (o QueueOptions) native(k *call) *C.quorate_work_queue_options_t {
+func (o QueueOptions) native(k *call, limits *supervision) *C.quorate_work_queue_options_t {
 	to := new(C.quorate_work_queue_options_t)
 	C.quorate_work_queue_options_init(to, C.sizeof_quorate_work_queue_options_t)
 	setDuration(&to.ttl_ms, k.ttl(o.TTL))
@@ -42,6 +45,7 @@ func (o QueueOptions) native(k *call) *C.quorate_work_queue_options_t {
 	}
 	to.opens_on_item = k.optionalText(o.OpensOnItem)
 	to.opens_on_release = flag(o.OpensOnRelease)
+	to.max_hold_ms, to.check = limits.native(k)
 	return to
 }
 
@@ -55,14 +59,22 @@ type Queue struct {
 
 // Queue returns a work queue without contacting a server.
 func (c *Client) Queue(name string, options *QueueOptions) (*Queue, error) {
-	var queue *C.quorate_work_queue_t
-	err := invoke(func(k *call) C.quorate_code_t {
-		return C.quorate_work_queue_open(c.handle.in(k), k.text(name), orZero(options).native(k), &queue, k.err)
-	})
+	o := orZero(options)
+	limits, err := c.supervise(o.Limits)
 	if err != nil {
 		return nil, err
 	}
-	return &Queue{c, newHandle(queue, func(p *C.quorate_work_queue_t) { C.quorate_work_queue_free(&p) }), name}, nil
+	var queue *C.quorate_work_queue_t
+	err = invoke(func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_open(c.handle.in(k), k.text(name), o.native(k, limits), &queue, k.err)
+	})
+	if err != nil {
+		limits.stop()
+		return nil, err
+	}
+	owned := newHandle(queue, func(p *C.quorate_work_queue_t) { C.quorate_work_queue_free(&p) })
+	stopWith(limits, owned)
+	return &Queue{c, owned, name}, nil
 }
 
 // Name returns the queue's name.
@@ -76,6 +88,8 @@ type ItemOptions struct {
 	Name string
 	// IdempotencyKey makes the put add nothing if the same key was used in the last hour.
 	IdempotencyKey string
+	// Delay is the time until the item can be delivered.
+	Delay time.Duration
 }
 
 func (o ItemOptions) native(k *call) *C.quorate_work_item_options_t {
@@ -86,6 +100,7 @@ func (o ItemOptions) native(k *call) *C.quorate_work_item_options_t {
 	}
 	to.name = k.optionalText(o.Name)
 	to.idempotency_key = k.optionalText(o.IdempotencyKey)
+	setDuration(&to.delay_ms, o.Delay)
 	return to
 }
 
@@ -108,10 +123,12 @@ type Item struct {
 	Priority int
 	// Deliveries is 1 in the item's first claim.
 	Deliveries int
+	// LastError says why its last delivery has failed, if its consumer has said so or died.
+	LastError string
 }
 
 func convertItem(item *C.quorate_work_item_t) Item {
-	return Item{goBytes(item.value, item.value_size), C.GoString(item.name), int(item.priority), int(item.deliveries)}
+	return Item{goBytes(item.value, item.value_size), C.GoString(item.name), int(item.priority), int(item.deliveries), C.GoString(item.last_error)}
 }
 
 // Claim is the exclusive right to process an item. If it is released or lost before [Claim.Ack], the
@@ -136,6 +153,8 @@ func (q *Queue) claim(ctx context.Context, wait waitMode) (*Claim, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The claim needs the health check, which ends with the queue's handle.
+	g.afterRelease = func() { runtime.KeepAlive(q.handle) }
 	return &Claim{g, convertItem(item)}, nil
 }
 
@@ -149,6 +168,29 @@ func (c *Claim) Ack(ctx context.Context) error {
 
 // Release returns the item to its queue. It does nothing after Ack, so it can be deferred.
 func (c *Claim) Release(ctx context.Context) error { return c.unlock(ctx) }
+
+// ReleaseOptions are the options of [Claim.ReleaseWith].
+type ReleaseOptions struct {
+	// Delay is the time until the item returns. The default is none, or the retry delay under [Queue.Run].
+	Delay *time.Duration
+	// Err is why the delivery has failed. Its text becomes the item's LastError, which keeps 1 KiB.
+	Err error
+}
+
+// ReleaseWith is [Claim.Release] with a delay or an error. The delivery counts like any other. After
+// [ErrInvalidArgument] the claim is still held.
+func (c *Claim) ReleaseWith(ctx context.Context, options *ReleaseOptions) error {
+	o := orZero(options)
+	var lastError string
+	if o.Err != nil {
+		lastError = errorText(o.Err)
+	}
+	return c.release(ctx, func(k *call) C.quorate_code_t {
+		delay := C.int64_t(C.QUORATE_UNSET)
+		k.setOptional(&delay, "Delay", o.Delay)
+		return C.quorate_claim_release(c.handle.in(k), delay, k.optionalText(lastError), k.timeout, k.cancel, k.err)
+	})
+}
 
 // Release opens a conditional queue, whatever its conditions. It fails with [ErrFailedPrecondition]
 // if the queue has none.
@@ -165,6 +207,7 @@ type QueueStatus struct {
 	Dead    int64 // Dead letters.
 	Waiting int64 // Consumers that wait for an item.
 	Open    bool  // Whether the queue hands out items.
+	Delayed int64 // Items that wait for the end of a delay.
 }
 
 // Status reads the queue's counts.
@@ -175,7 +218,7 @@ func (q *Queue) Status(ctx context.Context) (*QueueStatus, error) {
 		return C.quorate_work_queue_status(q.handle.in(k), k.timeout, k.cancel, pin(k, &status), k.err)
 	})
 	return convertOptional(status, func(s *C.quorate_work_queue_status_t) QueueStatus {
-		return QueueStatus{int64(s.ready), int64(s.claimed), int64(s.dead), int64(s.waiting), bool(s.open)}
+		return QueueStatus{int64(s.ready), int64(s.claimed), int64(s.dead), int64(s.waiting), bool(s.open), int64(s.delayed)}
 	}), err
 }
 

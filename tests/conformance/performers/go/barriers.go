@@ -1,10 +1,11 @@
-// Commands for barriers and run once.
+// Commands for barriers, run once and schedules.
 
 package main
 
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"quorate.io/quorate"
@@ -57,6 +58,30 @@ func init() {
 				out.set("failed", true)
 			} else {
 				out.set("value", must(ran, err))
+			}
+		},
+		"run_schedule": func(ctx context.Context, a arguments, out fields) {
+			schedule := client(a).Schedule(a.needed("name"), a.needed("when"), &quorate.ScheduleOptions{
+				Zone:    nonZero(a, "zone", a.text),
+				Grace:   a.optionalDuration("grace_ms"),
+				Overlap: a.flag("overlap"),
+				TTL:     a.ttl(),
+			})
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			var mu sync.Mutex
+			var times []int64
+			check(schedule.Run(ctx, func(_ context.Context, run *quorate.ScheduledRun) error {
+				mu.Lock()
+				defer mu.Unlock()
+				if times = append(times, run.Scheduled().UnixMilli()); len(times) == 1 {
+					return errJob
+				}
+				stop()
+				return nil
+			}))
+			if len(times) > 0 {
+				out.set("failed_ms", times[0], "done_ms", times[len(times)-1])
 			}
 		},
 	})

@@ -107,6 +107,13 @@ func (a arguments) duration(key string) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
+func (a arguments) optionalDuration(key string) *time.Duration {
+	if !a.has(key) {
+		return nil
+	}
+	return new(a.duration(key))
+}
+
 // nonZero reads an option whose zero value means the default, so that a program cannot pass that value itself.
 func nonZero[T comparable](a arguments, key string, read func(string) T) T {
 	var zero T

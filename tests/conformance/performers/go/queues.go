@@ -5,6 +5,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"sync/atomic"
 
 	"quorate.io/quorate"
 )
@@ -22,7 +24,12 @@ func init() {
 			})))
 		},
 		"enqueue": func(ctx context.Context, a arguments, out fields) {
-			options := quorate.ItemOptions{Priority: a.int("priority"), Name: nonZero(a, "name", a.text), IdempotencyKey: nonZero(a, "idempotency_key", a.text)}
+			options := quorate.ItemOptions{
+				Priority:       a.int("priority"),
+				Name:           nonZero(a, "name", a.text),
+				IdempotencyKey: nonZero(a, "idempotency_key", a.text),
+				Delay:          a.duration("delay_ms"),
+			}
 			out.set("added", must(queue(a).Put(ctx, a.bytes("value"), &options)))
 		},
 		"claim": func(ctx context.Context, a arguments, out fields) {
@@ -34,12 +41,40 @@ func init() {
 		"ack": func(ctx context.Context, a arguments, _ fields) {
 			check(named[*quorate.Claim](a, "holding").Ack(ctx))
 		},
+		"release_claim": func(ctx context.Context, a arguments, _ fields) {
+			options := quorate.ReleaseOptions{Delay: a.optionalDuration("delay_ms")}
+			if a.has("last_error") {
+				options.Err = errors.New(a.text("last_error"))
+			}
+			check(named[*quorate.Claim](a, "holding").ReleaseWith(ctx, &options))
+		},
+		"run_queue": func(ctx context.Context, a arguments, out fields) {
+			options := quorate.QueueRunOptions{
+				Concurrency:   nonZero(a, "concurrency", a.int),
+				RetryDelay:    a.optionalDuration("retry_delay_ms"),
+				MaxRetryDelay: nonZero(a, "max_retry_delay_ms", a.duration),
+			}
+			ctx, stop := context.WithCancel(ctx)
+			defer stop()
+			var calls atomic.Int64
+			check(queue(a).Run(ctx, &options, func(_ context.Context, claim *quorate.Claim) error {
+				calls.Add(1)
+				switch string(claim.Item.Value) {
+				case "fail":
+					return errJob
+				case "stop":
+					stop()
+				}
+				return nil
+			}))
+			out.set("calls", calls.Load())
+		},
 		"release_queue": func(ctx context.Context, a arguments, _ fields) {
 			check(queue(a).Release(ctx))
 		},
 		"queue_status": func(ctx context.Context, a arguments, out fields) {
 			s := must(queue(a).Status(ctx))
-			out.set("ready", s.Ready, "claimed", s.Claimed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open)
+			out.set("ready", s.Ready, "claimed", s.Claimed, "delayed", s.Delayed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open)
 		},
 		"dead_letters": func(ctx context.Context, a arguments, out fields) {
 			// The method has no default, so this is that of the other SDKs.
@@ -66,4 +101,5 @@ func queue(a arguments) *quorate.Queue { return named[*quorate.Queue](a, "queue"
 func (f fields) item(item quorate.Item) {
 	f.set("value", item.Value, "priority", item.Priority, "deliveries", item.Deliveries)
 	optional(f, "name", item.Name)
+	optional(f, "last_error", item.LastError)
 }
