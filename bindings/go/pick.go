@@ -60,6 +60,8 @@ type Pick struct {
 	service *Service
 	ticket  C.uint64_t
 	choice  *choice
+	// The goroutine that picked, if the instance is one that it excluded.
+	repeater string
 }
 
 // Pick chooses an instance of a service from memory, without waiting. It subscribes to a service that is new to the
@@ -94,7 +96,10 @@ func (s *Service) pick(into *Pick, options *PickOptions) (_ *Pick, err error) {
 	if picked.error != nil {
 		return nil, takeError(picked.error)
 	}
-	return s.picked(into, picked.ticket, picked.choice)
+	if into, err = s.picked(into, picked.ticket, picked.choice); err == nil && options != nil {
+		into.noteRepeat(options.Exclude)
+	}
+	return into, err
 }
 
 func (s *Service) picked(into *Pick, ticket, number C.uint64_t) (_ *Pick, err error) {
@@ -105,7 +110,7 @@ func (s *Service) picked(into *Pick, ticket, number C.uint64_t) (_ *Pick, err er
 		}
 		s.choices.add(choice)
 	}
-	*into = Pick{s, ticket, choice}
+	*into = Pick{service: s, ticket: ticket, choice: choice}
 	return into, nil
 }
 
@@ -161,6 +166,7 @@ func (p *Pick) ReportWith(outcome Outcome, options ReportOptions) error {
 	if options.RetryAfter > 0 {
 		retryAfter = milliseconds(options.RetryAfter)
 	}
+	p.forgetRepeat()
 	failure := C.report(p.service.address(), p.ticket, number, latency, retryAfter)
 	runtime.KeepAlive(p.service.handle)
 	if failure != nil {
