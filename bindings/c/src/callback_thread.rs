@@ -7,6 +7,8 @@ use antidote::Mutex;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::signals::with_signals_blocked;
 
+use crate::thread_cancellation::Deferred;
+
 /// A callback thread that is started at most once, and joined by every caller that closes its
 /// owner.
 pub(crate) struct CallbackThread {
@@ -30,6 +32,7 @@ impl CallbackThread {
     ) -> Result<(), Error> {
         let id = Arc::clone(&self.id);
         let run = move || {
+            let _cancellation = Deferred::new();
             let _ = id.set(thread::current().id());
             run();
         };

@@ -1,14 +1,16 @@
 //! Withdrawing calls that wait, from any thread and from signal handlers; and waiting itself.
 
 use std::future::Future;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Read};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use antidote::Mutex;
 use quorate::{Error, ErrorCode};
+use quorate_bridge::wait::timed_out;
 use quorate_bridge::{Inherited, wait};
 use tokio::io::Interest;
 use tokio::net::UnixStream as Watched;
@@ -45,8 +47,8 @@ pub(crate) struct Interrupt {
     /// Readable while it is fired. A descriptor, because ringing it is allowed in a signal
     /// handler.
     rung: UnixStream,
-    /// The same for the client's threads, registered with them at the first use.
-    watched: OnceLock<Watched>,
+    /// The same for the client's threads, registered with them while a call waits: the handle may outlive them.
+    watched: Mutex<Weak<Watched>>,
 }
 
 impl Interrupt {
@@ -58,15 +60,15 @@ impl Interrupt {
             fired: AtomicBool::new(false),
             bell,
             rung,
-            watched: OnceLock::new(),
+            watched: Mutex::default(),
         })
     }
 
-    /// No lock, no allocation.
+    /// No lock, no allocation, and no cancellation point: rustix bypasses the C library.
     fn fire(&self) {
         if !self.fired.swap(true, Ordering::SeqCst) {
             // It can only be full of rings already, which is as good.
-            let _ = (&self.bell).write(&[1]);
+            let _ = rustix::io::write(&self.bell, &[1]);
         }
     }
 
@@ -99,16 +101,21 @@ impl Interrupt {
         self.rung.as_fd()
     }
 
+    /// Inside the runtime.
+    fn watched(&self) -> Result<Arc<Watched>, Error> {
+        let mut shared = self.watched.lock();
+        if let Some(watched) = shared.upgrade() {
+            return Ok(watched);
+        }
+        let rung = self.rung.try_clone().and_then(Watched::from_std);
+        let watched = Arc::new(rung.map_err(cannot_wait)?);
+        *shared = Arc::downgrade(&watched);
+        Ok(watched)
+    }
+
     /// Waits until it is fired. Inside the runtime.
     async fn fired(&self) -> Result<(), Error> {
-        let watched = match self.watched.get() {
-            Some(watched) => watched,
-            None => {
-                let rung = self.rung.try_clone().and_then(Watched::from_std);
-                let rung = rung.map_err(cannot_wait)?;
-                self.watched.get_or_init(|| rung)
-            }
-        };
+        let watched = self.watched()?;
         while !self.is_fired() {
             watched.readable().await.map_err(cannot_wait)?;
             // If not, that was left over from before it was reset, and is to be forgotten.
@@ -262,7 +269,7 @@ pub(crate) unsafe fn optional<'a>(
     }
 }
 
-/// Blocks until the future is done, the time is up or the call is cancelled; in the last two cases
+/// Blocks until the future is done, the time is up or the call is cancelled, also by an exit; in the last cases
 /// the future is dropped, which withdraws what it was about.
 ///
 /// # Safety
@@ -274,24 +281,28 @@ pub(crate) unsafe fn block<T: Send>(
 ) -> Result<T, Error> {
     // SAFETY: as the caller promises.
     let cancel = unsafe { optional(cancel) }?;
-    block_for(future, timeout(timeout_ms), cancel)
+    block_for(runtime::until_exit(future), timeout(timeout_ms), cancel)
 }
 
+/// [`block`], for work that an exit does not end.
 pub(crate) fn block_for<T: Send>(
     future: impl Future<Output = Result<T, Error>> + Send,
     at_most: Option<Duration>,
     cancel: Option<&Interrupt>,
 ) -> Result<T, Error> {
     let runtime = runtime::hold()?;
-    let Some(cancel) = cancel else {
-        return wait(runtime.handle(), future, at_most, || false);
-    };
     let either = async {
+        let Some(cancel) = cancel else {
+            return future.await;
+        };
         tokio::select! {
             biased;
             fired = cancel.fired() => Err(fired.err().unwrap_or_else(cancelled)),
             done = future => done,
         }
     };
-    wait(runtime.handle(), either, at_most, || false)
+    wait(runtime.handle(), either, at_most, || false).map_err(|error| match at_most {
+        Some(at_most) if error == timed_out(at_most) => runtime::timed_out(at_most),
+        _ => error,
+    })
 }

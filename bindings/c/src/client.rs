@@ -59,7 +59,7 @@ pub unsafe extern "C" fn quorate_client_open(
                 let _inside = runtime.enter();
                 builder.build()
             })?);
-            runtime::close_at_exit(&made)?;
+            runtime::adopt(&made)?;
             place.put(give(Inherited::new(made)));
             Ok(())
         })
@@ -172,13 +172,18 @@ pub unsafe extern "C" fn quorate_client_note_exit_code(
 }
 
 /// Frees a client and sets the program's pointer to NULL. What was made with it stays usable; when
-/// the last of it is freed, what the client does ends in the background, without a wait: close it
-/// first to be sure that the servers know. Does nothing with NULL.
+/// the last of it is freed, what the client does ends in the background: close it first to be sure
+/// that the servers know. Does nothing with NULL.
+///
+/// The library's threads and descriptors end with the last client. If all that was made with it has
+/// been freed, this waits for that, for at most 200 ms.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_client_free(client: *mut *mut quorate_client_t) {
     plain((), || {
         // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(client) });
+        if let Some(Ok(client)) = unsafe { take(client) }.map(Inherited::into_inner) {
+            runtime::release(client);
+        }
     });
 }
 

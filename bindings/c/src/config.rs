@@ -178,7 +178,8 @@ impl Validator {
         }
         thread.start("quorate-config", move || {
             // It fails when the configuration is closed, or the process exits.
-            let next = || runtime::hold()?.block_on(self.config.next_candidate());
+            let next =
+                || runtime::hold()?.block_on(runtime::until_exit(self.config.next_candidate()));
             while let Ok(candidate) = next() {
                 self.decide(&candidate);
             }
@@ -497,6 +498,7 @@ pub unsafe extern "C" fn quorate_config_watch(
         entry(error, || {
             let place = place(watch, "watch")?;
             let changes = self::config(config)?.changes();
+            let changes = changes.take_until(runtime::exit_begun());
             let events = changes.map(|snapshot| Ok(Event::Config(snapshot)));
             // One at a time, so that a slow reader does not work through outdated snapshots.
             let source = Source::follow_ahead(queue::queue(queue)?, user_data, events, 1)?;

@@ -10,6 +10,7 @@ use quorate::{Error, ErrorCode};
 use quorate_bridge::{Failure, defect};
 
 use crate::memory;
+use crate::thread_cancellation::Deferred;
 
 /// What a function answers: QUORATE_OK, or why it failed. The numbers never change their meaning;
 /// there may be more of them in a newer library.
@@ -132,7 +133,7 @@ impl From<()> for Progress {
 }
 
 /// Runs the body of an exported function: what goes wrong, a defect's panic included, becomes a
-/// code and, if wanted, an error object.
+/// code and, if wanted, an error object. `pthread_cancel` has to wait until it has returned.
 ///
 /// # Safety
 /// `error` is null or can be written to.
@@ -140,6 +141,7 @@ pub(crate) unsafe fn entry<P: Into<Progress>>(
     error: *mut *mut quorate_error_t,
     body: impl FnOnce() -> Result<P, Error>,
 ) -> quorate_code_t {
+    let _cancellation = Deferred::new();
     let result = catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| Err(defect(panic)));
     let object = |failed: &Error| memory::own(|memory| read(memory, failed));
     if !error.is_null() {
@@ -156,6 +158,7 @@ pub(crate) unsafe fn entry<P: Into<Progress>>(
 
 /// Runs the body of an exported function that cannot fail; `otherwise` after a defect's panic.
 pub(crate) fn plain<T>(otherwise: T, body: impl FnOnce() -> T) -> T {
+    let _cancellation = Deferred::new();
     catch_unwind(AssertUnwindSafe(body)).unwrap_or(otherwise)
 }
 

@@ -3,7 +3,7 @@
 //! Every operation of the client is here once; what C cannot have of Rust is translated:
 //! - [`handle`]: opaque pointers with a tag; [`memory`]: results as structs, freed at once;
 //! - [`arguments`]: what is read of a caller, and how; [`error`]: codes, and the frame around every
-//!   function, which no panic leaves;
+//!   function, which no panic leaves; [`thread_cancellation`]: nor does `pthread_cancel` enter it;
 //! - [`cancel`]: blocking calls, with a time limit and a handle to withdraw them; [`operation`]: the
 //!   same calls without blocking;
 //! - [`queue`], [`event`], [`watch`], [`log`]: what comes by itself, through a pollable queue;
@@ -69,6 +69,8 @@ pub mod route;
 pub mod runner;
 mod runtime;
 pub mod serving;
+/// cbindgen:ignore
+mod thread_cancellation;
 pub mod ticket;
 pub mod txn;
 pub mod view;

@@ -11,13 +11,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::polling::on_capable_thread;
-use quorate_bridge::wait::timed_out;
 use quorate_bridge::{Inherited, ending};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{invalid, place, timeout};
-use crate::cancel::{Cancel, block, cancelled, quorate_cancel_t};
+use crate::cancel::{Cancel, block_for, cancelled, optional, quorate_cancel_t};
 use crate::error::{Progress, entry, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give};
@@ -139,7 +138,7 @@ async fn limited<T>(
             return work.await;
         };
         let timed = tokio::time::timeout(at_most, work).await;
-        timed.unwrap_or_else(|_| Err(timed_out(at_most)))
+        timed.unwrap_or_else(|_| Err(runtime::timed_out(at_most)))
     };
     tokio::select! {
         biased;
@@ -181,11 +180,18 @@ pub(crate) unsafe fn try_complete<T: Send + 'static>(
     deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
 ) -> Result<Progress, Error> {
     // SAFETY: as the caller promises.
-    unsafe { run(|| Ok(work.boxed()), timeout_ms, cancel, deliver) }
+    unsafe {
+        run(
+            || Ok(runtime::until_exit(work)),
+            timeout_ms,
+            cancel,
+            deliver,
+        )
+    }
 }
 
 /// [`complete`], for a call that takes effect as soon as `begin` has returned its work, such as a
-/// release. `begin` does not run if `cancel` is invalid, or is an operation with a pending call.
+/// release. An exit does not end it. `begin` does not run if `cancel` is invalid, or is an operation with a pending call.
 ///
 /// # Safety
 /// As [`complete`].
@@ -216,7 +222,8 @@ unsafe fn run<T: Send + 'static>(
         return operation.start(begin, timeout(timeout_ms), deliver);
     }
     // SAFETY: as the caller promises.
-    deliver(unsafe { block(begin()?, timeout_ms, cancel) }?).map(|()| Progress::Done)
+    let cancel = unsafe { optional(cancel) }?;
+    deliver(block_for(begin()?, timeout(timeout_ms), cancel)?).map(|()| Progress::Done)
 }
 
 /// Makes an operation: a cancel handle with which a function does not block. It needs no descriptor

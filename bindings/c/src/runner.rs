@@ -22,6 +22,8 @@ use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{Kind, State, quorate_hold_options_t, quorate_lock_free, quorate_lock_t};
+use crate::runtime::until_exit;
+use crate::thread_cancellation::Deferred;
 use crate::work_queue::{self, quorate_work_item_t, quorate_work_queue_t, work_item};
 
 /// The usual stack of a C program's thread. Rust's default is a quarter of it.
@@ -309,7 +311,7 @@ fn run_lane<G: Guard>(
 ) -> Result<(), Error> {
     let _stopping = StopOnDrop(runner);
     loop {
-        match block_for(runner.next(), None, cancel) {
+        match block_for(until_exit(runner.next()), None, cancel) {
             Ok(Some(turn)) => work(turn)?,
             Err(error) if error.code() != ErrorCode::Cancelled => return Err(error),
             _ => return Ok(()),
@@ -345,6 +347,8 @@ unsafe fn run_turn<G: Guard>(
     guard: State,
     job: impl FnOnce(*mut quorate_lock_t) -> i32,
 ) -> Result<(), Error> {
+    // The job may run on a thread of ours, outside any exported function.
+    let _cancellation = Deferred::new();
     let fence = guard.fence.get()?.clone();
     let mut handle = give(guard);
     let number = job(handle);

@@ -1,45 +1,72 @@
-//! The client's threads in this process, and their end with it.
+//! The client's threads in this process, and their end with the last client or with the process.
+//!
+//! An exit has two steps. The first asks the program's other threads to stop, because an exit handler may join them: it
+//! signals the loss of all guards, and ends their calls and watches. The exiting thread can use the clients until the
+//! second step closes them.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Once};
-use std::{fs, hint, process, thread};
+use std::future::{Future, pending};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Once, OnceLock};
+use std::time::Duration;
+use std::{fs, hint, thread};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use quorate::{Client, Closing, Error, ErrorCode, Worker};
-use quorate_bridge::Runtimes;
+use quorate_bridge::fork::{MAX_DEPTH, depth};
+use quorate_bridge::lease::{BlockingLease, RuntimeLease};
 use quorate_bridge::signals::with_signals_blocked;
-use tokio::runtime::{Handle, Runtime};
+use quorate_bridge::{Runtimes, wait};
+use tokio_util::sync::CancellationToken;
 
 use crate::error::plain;
 
 static RUNTIMES: Runtimes = Runtimes::new();
-/// A process id instead of a flag, because a forked child inherits it.
-static EXITING_PROCESS: AtomicU32 = AtomicU32::new(0);
+static EXIT_HANDLER: Once = Once::new();
+/// Cancelled by the first step of an exit. Each generation of forks has its own, because an inherited one may be locked.
+static EXIT: [OnceLock<CancellationToken>; MAX_DEPTH] = [const { OnceLock::new() }; MAX_DEPTH];
+/// A `pthread_t`, because the exiting thread has lost its thread-local storage.
+static EXITING_THREAD: AtomicUsize = AtomicUsize::new(0);
 
-/// The runtime of this process.
-pub(crate) fn handle() -> Result<Handle, Error> {
-    RUNTIMES.handle()
+/// The runtime of this process. It runs while the result or a client exists.
+pub(crate) fn handle() -> Result<RuntimeLease, Error> {
+    RUNTIMES.lease()
 }
 
 /// The same, for a thread that blocks on it.
-pub(crate) fn hold() -> Result<Arc<Runtime>, Error> {
-    RUNTIMES.hold()
+pub(crate) fn hold() -> Result<BlockingLease, Error> {
+    RUNTIMES.lease_for_blocking()
 }
 
-/// Closes this client when the process exits, unless it is gone by then. Fails if the exit has begun.
-pub(crate) fn close_at_exit(client: &Arc<Client>) -> Result<(), Error> {
-    if is_exiting() {
+/// Keeps the runtime for this client, and closes the client when the process exits. Fails if another thread is exiting.
+pub(crate) fn adopt(client: &Client) -> Result<(), Error> {
+    if exit_for_caller().is_some_and(CancellationToken::is_cancelled) {
         return Err(exiting());
     }
-    static REGISTERED: Once = Once::new();
-    REGISTERED.call_once(|| {
+    EXIT_HANDLER.call_once(|| {
         // A linker takes only the referenced objects from the static library.
         hint::black_box(&DESTRUCTOR);
         // SAFETY: the handler has no arguments and lives as long as the library. It fails only
-        // without memory; then the clients end by their time to live, as after a crash.
+        // without memory; then other threads are not asked to stop.
         let _ = unsafe { libc::atexit(begin_exit) };
     });
+    handle()?.keep_for(client);
     RUNTIMES.track(client);
     Ok(())
+}
+
+/// Drops the program's reference to a client, and with the last client the runtime.
+pub(crate) fn release(client: Arc<Client>) {
+    RUNTIMES.drop_client(client);
+}
+
+/// The error of a call that has reached the program's time limit. It names the servers that are silent.
+pub(crate) fn timed_out(after: Duration) -> Error {
+    let mut causes = Vec::from_iter(RUNTIMES.clients().iter().map(Client::timeout_cause));
+    causes.sort();
+    causes.dedup();
+    let error = wait::timed_out(after);
+    Error::new(error.code(), [error.message(), &causes.concat()].concat())
 }
 
 /// The error of a call that comes after the exit has begun.
@@ -48,14 +75,55 @@ pub(crate) fn exiting() -> Error {
     Error::new(ErrorCode::Closed, message)
 }
 
-fn is_exiting() -> bool {
-    EXITING_PROCESS.load(Ordering::Relaxed) == process::id()
+/// Resolves when an exit begins, unless the caller is an exit handler.
+pub(crate) fn exit_begun() -> impl Future<Output = ()> + Send + 'static {
+    let exit = exit_for_caller();
+    async move {
+        match exit {
+            Some(exit) => exit.cancelled().await,
+            None => pending().await,
+        }
+    }
 }
 
-/// Exit handlers and C++ globals that are older than the first client end after this, and may wait for work.
+/// Ends `work` at [`exit_begun`]. A result that is ready comes first, such as the loss that the exit has signalled.
+pub(crate) fn until_exit<'a, T: 'a>(
+    work: impl Future<Output = Result<T, Error>> + Send + 'a,
+) -> BoxFuture<'a, Result<T, Error>> {
+    let (work, exit) = (work.boxed(), exit_begun());
+    Box::pin(async move {
+        tokio::select! {
+            biased;
+            result = work => result,
+            () = exit => Err(exiting()),
+        }
+    })
+}
+
+fn exit_token() -> Option<&'static CancellationToken> {
+    Some(EXIT.get(depth())?.get_or_init(CancellationToken::new))
+}
+
+fn exit_for_caller() -> Option<&'static CancellationToken> {
+    exit_token().filter(|_| EXITING_THREAD.load(Ordering::Relaxed) != this_thread())
+}
+
+fn this_thread() -> usize {
+    // SAFETY: the call has no conditions.
+    unsafe { libc::pthread_self() as usize }
+}
+
+/// Exit handlers and C++ globals that are older than the first client end after this.
 extern "C" fn begin_exit() {
-    EXITING_PROCESS.store(process::id(), Ordering::Relaxed);
-    plain((), || on_new_thread(|| RUNTIMES.begin_exit()));
+    EXITING_THREAD.store(this_thread(), Ordering::Relaxed);
+    plain((), || {
+        on_new_thread(|| {
+            RUNTIMES.clients().iter().for_each(Client::stop_guards);
+            if let Some(exit) = exit_token() {
+                exit.cancel();
+            }
+        });
+    });
 }
 
 /// Runs after the exit handlers. With static linking, its priority also puts it after the destructor functions of
@@ -74,7 +142,7 @@ static DESTRUCTOR: extern "C" fn() = finish_exit;
 
 extern "C" fn finish_exit() {
     plain((), || {
-        if is_exiting() {
+        if EXIT_HANDLER.is_completed() {
             // Other threads run until the process is gone.
             let closing = match program_threads() {
                 Some(1) => Closing::Ended,
@@ -82,6 +150,7 @@ extern "C" fn finish_exit() {
             };
             on_new_thread(move || RUNTIMES.finish_exit(&closing));
         }
+        RUNTIMES.join_stopping();
     });
 }
 

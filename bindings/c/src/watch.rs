@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::{Stream, StreamExt, stream};
 use quorate::watch::WatchOptions;
 use quorate::{Error, ErrorCode};
+use quorate_bridge::lease::RuntimeLease;
 use quorate_bridge::{Inherited, defect};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -34,6 +35,7 @@ const AHEAD: usize = 16;
 /// A watch or a pending call, for as long as the program keeps its handle.
 pub(crate) struct Source {
     origin: Inherited<Arc<Origin>>,
+    _runtime: Inherited<RuntimeLease>,
 }
 
 /// Where an event comes from.
@@ -88,9 +90,11 @@ impl Source {
     ) -> Result<Self, Error> {
         let origin = Origin::new(user_data);
         let pump = pump(queue, Arc::clone(&origin), events, ahead);
-        runtime::handle()?.spawn(pump);
+        let runtime = runtime::handle()?;
+        runtime.spawn(pump);
         Ok(Self {
             origin: Inherited::new(origin),
+            _runtime: Inherited::new(runtime),
         })
     }
 
@@ -102,13 +106,15 @@ impl Source {
     ) -> Result<Self, Error> {
         let origin = Origin::new(user_data);
         let from = Arc::clone(&origin);
-        runtime::handle()?.spawn(async move {
+        let runtime = runtime::handle()?;
+        runtime.spawn(async move {
             if let Some(Some(event)) = from.stopped.run_until_cancelled(work).await {
                 queue.push(event, from, None);
             }
         });
         Ok(Self {
             origin: Inherited::new(origin),
+            _runtime: Inherited::new(runtime),
         })
     }
 
@@ -195,6 +201,7 @@ pub unsafe extern "C" fn quorate_watch_service(
             let _inside = runtime.enter();
             let events = client.watch_service(service)?.try_with_views();
             let events = events.map(|item| item.map(|(event, view)| Event::Service(event, view)));
+            let events = events.take_until(runtime::exit_begun());
             place.put(give(Source::follow(queue, user_data, events)?));
             Ok(())
         })
@@ -279,6 +286,7 @@ pub unsafe extern "C" fn quorate_watch(
             let batches = client
                 .watch(key, options)?
                 .map(|batch| batch.map(Event::Keys));
+            let batches = batches.take_until(runtime::exit_begun());
             place.put(give(Source::follow(queue, user_data, batches)?));
             Ok(())
         })
@@ -310,6 +318,7 @@ pub unsafe extern "C" fn quorate_observe(
             let _inside = runtime.enter();
             let leaders = client.election(election).observe();
             let leaders = leaders.map(|leader| leader.map(Event::Leader));
+            let leaders = leaders.take_until(runtime::exit_begun());
             place.put(give(Source::follow(queue, user_data, leaders)?));
             Ok(())
         })

@@ -102,12 +102,22 @@ impl Runtimes {
         }
     }
 
+    /// The clients of this process that still exist, closed or not.
+    #[must_use]
+    pub fn clients(&self) -> Vec<Client> {
+        let clients = self.if_running(|_, open| {
+            Vec::from_iter(
+                open.entries
+                    .values()
+                    .filter_map(|entry| entry.client.upgrade()),
+            )
+        });
+        clients.unwrap_or_default()
+    }
+
     /// Tells every client of this process its exit code, before they are closed.
     pub fn note_exit_code(&self, code: i32) {
-        let clients = self.if_running(|_, open| {
-            Vec::from_iter(open.entries.values().filter_map(|it| it.client.upgrade()))
-        });
-        for client in clients.unwrap_or_default() {
+        for client in self.clients() {
             client.note_exit_code(code);
         }
     }

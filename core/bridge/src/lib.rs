@@ -4,6 +4,7 @@
 //! process is here, once:
 //! - [`fork`]: noticing that this process is a forked child, and keeping it off what it inherited;
 //! - [`runtime`]: the threads the client works on, made at first use, stopped within a bound;
+//! - [`lease`]: stopping those threads when nothing uses them;
 //! - [`signals`]: keeping the program's signals off those threads;
 //! - [`exit`]: closing the open clients when the process or one of its environments ends;
 //! - [`wait`]: blocking on a future with a deadline, while the host can still be interrupted;
@@ -13,6 +14,7 @@
 //! - [`views`]: the host's objects for each service's latest view;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
 //! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
+//! - [`repeat`]: ending a program's own retry loop at an instance that it has tried;
 //! - [`events`]: handing events to a foreign event loop, bounded, one wake-up per batch;
 //! - [`logs`]: handing log records to the host's own logging, in batches;
 //! - [`failure`]: errors as plain data, and panics as errors.
@@ -22,8 +24,10 @@ pub mod exit;
 pub mod failure;
 pub mod fork;
 pub mod holding;
+pub mod lease;
 pub mod logs;
 pub mod polling;
+pub mod repeat;
 pub mod runtime;
 pub mod serving;
 mod signal_pipe;

@@ -9,19 +9,27 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::exit::OpenClients;
 use crate::fork::{self, MAX_DEPTH};
+use crate::lease::Leases;
 use crate::{signal_pipe, signals};
 
 /// Heartbeats and streams are little work; a second thread keeps one slow task from delaying
 /// them. Not one per core: we are a guest in this process.
 const WORKERS: usize = 2;
 /// Time for the remaining tasks when the runtime stops.
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// One runtime per process, also after forks: a child makes its own and never touches the
 /// parent's, whose lock another thread may have held when it forked.
 #[derive(Debug, Default)]
 pub struct Runtimes {
-    by_depth: [OnceLock<Mutex<State>>; MAX_DEPTH],
+    by_depth: [OnceLock<Process>; MAX_DEPTH],
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Process {
+    /// Locked before `state`.
+    pub(crate) leases: Mutex<Leases>,
+    state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
@@ -99,22 +107,43 @@ impl Runtimes {
         let Ok(state) = self.state() else { return };
         let state = std::mem::replace(&mut *state.lock(), State::Stopped);
         if let State::Running(runtime, _) = state {
-            match Arc::try_unwrap(runtime) {
-                Ok(runtime) => runtime.shutdown_timeout(at_most),
-                // Its threads end with the process, as the one that holds it does.
-                Err(held) => std::mem::forget(held),
-            }
+            stop(runtime, at_most);
         }
     }
 
     fn state(&self) -> Result<&Mutex<State>, Error> {
+        Ok(&self.process()?.state)
+    }
+
+    pub(crate) fn process(&self) -> Result<&Process, Error> {
         let cell = self.by_depth.get(fork::depth()).ok_or_else(|| {
             Error::new(
                 ErrorCode::ResourceExhausted,
                 format!("this process is more than {MAX_DEPTH} forks deep"),
             )
         })?;
-        Ok(cell.get_or_init(Mutex::default))
+        Ok(cell.get_or_init(Process::default))
+    }
+}
+
+impl Process {
+    /// Takes the running runtime away, so that the next use starts another.
+    pub(crate) fn take_runtime(&self) -> Option<Arc<Runtime>> {
+        let mut state = self.state.lock();
+        let State::Running(runtime, _) = &*state else {
+            return None;
+        };
+        let runtime = Arc::clone(runtime);
+        *state = State::Unused;
+        Some(runtime)
+    }
+}
+
+pub(crate) fn stop(runtime: Arc<Runtime>, at_most: Duration) {
+    match Arc::try_unwrap(runtime) {
+        Ok(runtime) => runtime.shutdown_timeout(at_most),
+        // Its threads end with the process, as the one that holds it does.
+        Err(held) => std::mem::forget(held),
     }
 }
 

@@ -90,6 +90,8 @@ pub(crate) struct Inner {
     finish: CancellationToken,
     /// Cancelled when closing has taken long enough.
     abandon: CancellationToken,
+    /// Cancelled when the last clone and the last handle are gone.
+    dropped: CancellationToken,
 }
 
 impl Client {
@@ -166,6 +168,7 @@ impl Client {
                 revocation,
                 finish,
                 abandon,
+                dropped: CancellationToken::new(),
                 session,
                 host: tokio::sync::OnceCell::new(),
             }),
@@ -252,6 +255,29 @@ impl Client {
         }
     }
 
+    /// For the bindings, at an exit: signals the loss of every guard, and keeps them renewed and the client open.
+    #[doc(hidden)]
+    pub fn stop_guards(&self) {
+        drop(self.inner.holds.close(&Closing::Stopping));
+    }
+
+    /// For the bindings' own time limits: an ending for the message that names the silent servers, or an empty text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn timeout_cause(&self) -> String {
+        self.inner.timeout_cause()
+    }
+
+    /// For the bindings: resolves when the last clone and the last handle are gone, and the background work has ended.
+    #[doc(hidden)]
+    pub fn gone(&self) -> impl Future<Output = ()> + Send + 'static {
+        let (dropped, ended) = (self.inner.dropped.clone(), self.ended());
+        async move {
+            dropped.cancelled().await;
+            ended.await;
+        }
+    }
+
     /// For the bindings: whether a guard of this client is not released yet.
     #[doc(hidden)]
     #[must_use]
@@ -281,6 +307,14 @@ impl Client {
 }
 
 impl Inner {
+    /// An ending for a timeout's message that names the silent servers; empty if a server responds.
+    pub(crate) fn timeout_cause(&self) -> String {
+        match self.calls.servers().silence() {
+            Some(silence) => format!(": {silence}; check the endpoints and the network"),
+            None => String::new(),
+        }
+    }
+
     /// A garbage-collected host may keep a closed client's handles for a long time.
     pub(crate) fn disconnect_if_closed(&self) {
         if self.closing.is_cancelled() {
@@ -322,6 +356,7 @@ impl Drop for Inner {
         self.closing.cancel();
         self.tasks.close();
         self.revocation.close();
+        self.dropped.cancel();
     }
 }
 

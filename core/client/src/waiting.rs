@@ -204,9 +204,7 @@ pub(crate) async fn within<T>(
         tokio::time::sleep(timeout - leader_check::interval(timeout)).await;
         let servers = inner.calls.servers();
         // Before the check, which may not return in time.
-        if servers.have_all_failed() {
-            cause = ": no server is reachable; check the endpoints and the network".to_owned();
-        }
+        cause = inner.timeout_cause();
         match servers.connection_now().1.has_leader().await {
             Some(true) => cause.clear(),
             Some(false) => cause = format!(": {NO_LEADER}; {NO_QUORUM}"),

@@ -85,7 +85,8 @@ impl ServiceHandle {
         }
         let key = &self.service.key;
         searched.map_err(|_| {
-            let message = format!("no data for service {key} after {limit:?}");
+            let cause = self.client.timeout_cause();
+            let message = format!("no data for service {key} after {limit:?}{cause}");
             Error::new(ErrorCode::Timeout, message)
         })??;
         Ok(key.name().to_owned())

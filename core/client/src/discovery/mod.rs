@@ -86,9 +86,10 @@ impl Client {
     ) -> Result<ServiceView, Error> {
         let found = tokio::time::timeout(timeout, self.discover(service)).await;
         found.unwrap_or_else(|_| {
+            let cause = self.inner.timeout_cause();
             Err(Error::new(
                 ErrorCode::Timeout,
-                format!("no data for service {service} after {timeout:?}"),
+                format!("no data for service {service} after {timeout:?}{cause}"),
             ))
         })
     }

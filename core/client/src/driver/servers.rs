@@ -176,6 +176,23 @@ impl Servers {
         self.shared.set.lock().have_all_failed()
     }
 
+    /// A clause for a timeout's message that names the addresses tried, if all have failed or none has ever responded.
+    pub(crate) fn silence(&self) -> Option<String> {
+        let verb = if self.have_all_failed() {
+            "is reachable"
+        } else if self.reachability().was_reached() {
+            return None;
+        } else {
+            "has responded"
+        };
+        let servers = self.shared.servers.read();
+        let tried = servers
+            .iter()
+            .filter(|server| server.current.lock().is_some());
+        let addresses = Vec::from_iter(tried.map(|server| server.target.address.as_str()));
+        (!addresses.is_empty()).then(|| format!("no server {verb} at {}", addresses.join(", ")))
+    }
+
     pub(crate) fn reachability(&self) -> &Reachability {
         &self.shared.reachability
     }
