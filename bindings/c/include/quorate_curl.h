@@ -1,12 +1,13 @@
-/* Calls by service name with libcurl 7.80 or newer. Optional, and all in this header: link the
- * program with libquorate and libcurl.
+/*
+ * Quorate for libcurl: calls by service name. Optional, and all in this header: link the program
+ * with libquorate and with libcurl 7.80 or newer.
  *
- *   quorate_curl_t web;
- *   quorate_curl_init(&web, client);
- *   CURL *easy = curl_easy_init();
- *   if (quorate_curl_perform(&web, easy, "GET", "http://shop/items")) puts(web.message);
- *   curl_easy_cleanup(easy);
- *   quorate_curl_cleanup(&web);
+ *     quorate_curl_t web;
+ *     quorate_curl_init(&web, client);
+ *     CURL *easy = curl_easy_init();
+ *     if (quorate_curl_perform(&web, easy, "GET", "http://shop/items")) puts(web.message);
+ *     curl_easy_cleanup(easy);
+ *     quorate_curl_cleanup(&web);
  *
  * The library's attempts decide on instances, time limits and retries; this header translates to
  * and from libcurl. Names that end in an underscore are private. */
@@ -23,33 +24,33 @@
 #error "quorate_curl.h needs libcurl 7.80 or newer"
 #endif
 
-/** The settings and the open connections of a series of calls, for one thread at a time. Change the
+/* The settings and the open connections of a series of calls, for one thread at a time. Change the
  * settings between calls. The program keeps what they point to. */
 typedef struct quorate_curl_t {
-  /** The client that finds the instances. */
+  /* The client that finds the instances. */
   const quorate_client_t *client;
-  /** The request's headers, in place of CURLOPT_HTTPHEADER. The policy's routes can match them. */
+  /* The request's headers, in place of CURLOPT_HTTPHEADER. The policy's routes can match them. */
   struct curl_slist *headers;
-  /** In place of CURLOPT_HEADERFUNCTION. It gets no header of an attempt that is retried. */
+  /* In place of CURLOPT_HEADERFUNCTION. It gets no header of an attempt that is retried. */
   curl_write_callback header_function;
-  /** In place of CURLOPT_HEADERDATA. */
+  /* In place of CURLOPT_HEADERDATA. */
   void *header_data;
-  /** The `baggage` header of the request being served, which may name a lane; or NULL. */
+  /* The `baggage` header of the request being served, which may name a lane; or NULL. */
   const char *baggage;
-  /** Labels for the policy's routes. They are not sent. */
+  /* Labels for the policy's routes. They are not sent. */
   const quorate_label_t *labels;
-  /** The number of labels. */
+  /* The number of labels. */
   size_t label_count;
-  /** Whether libcurl can send the body again, as with CURLOPT_POSTFIELDS but not with a read
+  /* Whether libcurl can send the body again, as with CURLOPT_POSTFIELDS but not with a read
    * callback. Otherwise, and by default, a body is sent once even if the method is idempotent. */
   bool body_in_memory;
-  /** The number of retries unless the policy sets `attempts`; below 0, the default of 5. */
+  /* The number of retries unless the policy sets `attempts`; below 0, the default of 5. */
   int32_t retries;
-  /** The limit of the wait for a service's first view; by default, the client's request timeout. */
+  /* The limit of the wait for a service's first view; by default, the client's request timeout. */
   int64_t discover_timeout_ms;
-  /** Result: why the last call got no instance, such as QUORATE_NO_ENDPOINTS; or QUORATE_OK. */
+  /* Result: why the last call got no instance, such as QUORATE_NO_ENDPOINTS; or QUORATE_OK. */
   quorate_code_t code;
-  /** Result: why the last call failed, as one line; or empty. */
+  /* Result: why the last call failed, as one line; or empty. */
   char message[512];
   CURLM *multi_;
 } quorate_curl_t;
@@ -450,7 +451,7 @@ static inline void quorate_curl_restore_(const quorate_curl_t *web, CURL *easy) 
   curl_easy_setopt(easy, CURLOPT_PREREQDATA, (void *)NULL);
 }
 
-/** Writes the default settings. The client must outlive the calls. */
+/* Writes the default settings. The client must outlive the calls. */
 static inline void quorate_curl_init(quorate_curl_t *web, const quorate_client_t *client) {
   memset(web, 0, sizeof *web);
   web->client = client;
@@ -458,14 +459,13 @@ static inline void quorate_curl_init(quorate_curl_t *web, const quorate_client_t
   web->discover_timeout_ms = QUORATE_NO_LIMIT;
 }
 
-/** Closes the connections. */
+/* Closes the connections. */
 static inline void quorate_curl_cleanup(quorate_curl_t *web) {
   if (web->multi_) curl_multi_cleanup(web->multi_);
   web->multi_ = NULL;
 }
 
-/**
- * Like curl_easy_perform(), but sends `http://shop/items` to an instance of the service `shop`, by
+/* Like curl_easy_perform(), but sends `http://shop/items` to an instance of the service `shop`, by
  * its policy's routes, timeouts and retries, with the headers `baggage` and `quorate-caller`. A
  * host is a service unless it has a port or a dot, or is `localhost` or an IP address; other URLs
  * get a plain transfer.
@@ -484,8 +484,7 @@ static inline void quorate_curl_cleanup(quorate_curl_t *web) {
  * Returns libcurl's result of the last attempt, and describes a failure in `web->message`. Also:
  * CURLE_COULDNT_RESOLVE_HOST without an instance, with the reason in `web->code`;
  * CURLE_OPERATION_TIMEDOUT at a policy's timeout; CURLE_BAD_FUNCTION_ARGUMENT for a wrong `method`
- * or a NULL argument, before anything is sent.
- */
+ * or a NULL argument, before anything is sent. */
 static inline CURLcode quorate_curl_perform(quorate_curl_t *web, CURL *easy, const char *method,
                                             const char *url) {
   if (!web) return CURLE_BAD_FUNCTION_ARGUMENT;
