@@ -124,7 +124,8 @@ public final class Pick implements AutoCloseable {
   }
 
   /**
-   * Whether the policy allows another attempt. Check {@link Service#mayRetry} afterwards.
+   * Whether the policy allows another attempt. Then pick with the tried ids excluded, and check
+   * {@link Service#mayRetry} on the same thread.
    *
    * @param last the outcome of the last attempt
    * @param attemptsMade the attempts so far, including the first

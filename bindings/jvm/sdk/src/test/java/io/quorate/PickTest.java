@@ -1,6 +1,7 @@
 package io.quorate;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -42,6 +43,17 @@ class PickTest {
   @AfterEach
   void close() {
     client.close();
+  }
+
+  @Test
+  void aRetryLoopEndsWhenNoUntriedInstanceIsLeft() {
+    client.discover("two");
+    Call untried = new Call().exclude(instances.get(0).id()).exclude(instances.get(1).id());
+    try (Pick repeat = client.pick("two", untried)) {
+      assertFalse(client.mayRetry("two"));
+    }
+    client.pick("two", untried).report(Outcome.OK);
+    assertTrue(client.mayRetry("two"));
   }
 
   @Test
