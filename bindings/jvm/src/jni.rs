@@ -10,7 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::null_mut;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong, jsize};
-use quorate::exchange::GrpcStatus;
+use quorate::exchange::{GrpcStatus, Served};
 use quorate::{Error, Outcome, baggage};
 use quorate_bridge::defect;
 
@@ -212,6 +212,33 @@ extern "system" fn try_admit(env: Env, _: jclass, client: jlong, call: Array) ->
 #[unsafe(export_name = "Java_io_quorate_internal_Jni_release")]
 extern "system" fn release(_: Env, _: jclass, ticket: jlong) {
     guarded((), || pick::release(ticket));
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeReportServed")]
+extern "system" fn report_served(
+    env: Env,
+    _: jclass,
+    client: jlong,
+    service: Array,
+    status: jint,
+    has_retry_after: jboolean,
+    is_marked: jboolean,
+    has_failed: jboolean,
+    latency: jlong,
+) {
+    guarded((), || {
+        let served = Served {
+            status: status.try_into().ok(),
+            has_retry_after,
+            is_marked,
+            has_failed,
+            latency: pick::optional(latency).unwrap_or_default(),
+        };
+        // A closed client reports nothing.
+        let _ = target::with_client(client, |client| {
+            client.report_served(&env.text(service), &served);
+        });
+    });
 }
 
 #[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeHttpOutcome")]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use antidote::Mutex;
 use futures::{FutureExt, StreamExt};
 use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
-use quorate_bridge::Holding;
+use quorate_bridge::serving::{Listed, hold};
 
 use crate::arguments::{self, Optional, count, duration, nanos};
 use crate::client::RawClient;
@@ -40,18 +40,25 @@ impl RawClient {
 
 /// A registered instance. It is deregistered when Java collects this object.
 #[derive(uniffi::Object)]
-pub(crate) struct RawRegistration(Holding<Registered>);
+pub(crate) struct RawRegistration(Listed);
 
 impl From<Registered> for Value {
     fn from(registered: Registered) -> Self {
-        let evicted = registered.eviction().map(drop);
-        Self::Registration {
+        Arc::new(hold(registered)).into()
+    }
+}
+
+/// Empty once the instance is deregistered.
+impl From<Listed> for Value {
+    fn from(listed: Listed) -> Self {
+        let described = listed.ask(|registered| Self::Registration {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
             address: registered.address().to_owned(),
-            registration: Arc::new(RawRegistration(Holding::new(registered, evicted))),
-        }
+            registration: Arc::new(RawRegistration(Arc::clone(&listed))),
+        });
+        described.ok().flatten().into()
     }
 }
 

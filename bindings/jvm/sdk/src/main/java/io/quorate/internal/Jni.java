@@ -70,6 +70,18 @@ public final class Jni {
   /** Ends an admitted call, once. */
   public static native void release(long ticket);
 
+  /** Counts a request that a provider has served. The status is -1 without a response. */
+  public static void reportServed(
+      long client,
+      String service,
+      int status,
+      boolean hasRetryAfter,
+      boolean marked,
+      boolean failed,
+      long latency) {
+    nativeReportServed(client, utf8(service), status, hasRetryAfter, marked, failed, latency);
+  }
+
   /** Returns {@code (delay + 1) << 8 | outcome}. The delay is nanoseconds, or -1 for none. */
   public static long httpOutcome(int status, @Nullable String retryAfter) {
     return nativeHttpOutcome(status, utf8(retryAfter));
@@ -168,6 +180,15 @@ public final class Jni {
       long client, byte[] call, byte @Nullable [] certificate, boolean trustHeader);
 
   private static native long nativeTryAdmit(long client, byte[] call);
+
+  private static native void nativeReportServed(
+      long client,
+      byte[] service,
+      int status,
+      boolean hasRetryAfter,
+      boolean marked,
+      boolean failed,
+      long latency);
 
   private static native long nativeHttpOutcome(int status, byte @Nullable [] retryAfter);
 
