@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::future::Future;
+use std::sync::Arc;
 
+use quorate::lock::HoldLimits;
 use quorate::{Algorithm, Builder, Client, Closing, Error, ServerStatus};
 
 use crate::RUNTIMES;
@@ -88,10 +90,12 @@ fn set_text(builder: Builder, name: &str, value: String) -> Result<Builder, Erro
 }
 
 /// A client. Java keeps it reachable until it is closed, and closes it in a shutdown hook.
-#[derive(uniffi::Object)]
+#[derive(Clone, uniffi::Object)]
 pub(crate) struct RawClient {
     pub(crate) client: Client,
-    listed: Listed,
+    /// The limits of the guards that are acquired through this object; see [`crate::limits`].
+    pub(crate) limits: HoldLimits,
+    listed: Arc<Listed>,
 }
 
 impl RawClient {
@@ -124,7 +128,8 @@ impl RawClient {
         let _inside = RUNTIMES.handle()?.enter();
         let client = options.builder()?.build()?;
         Ok(Self {
-            listed: Listed::new(Target::Client(client.clone())),
+            listed: Arc::new(Listed::new(Target::Client(client.clone()))),
+            limits: HoldLimits::new(),
             client,
         })
     }

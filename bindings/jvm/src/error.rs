@@ -63,9 +63,13 @@ pub(crate) fn invalid(message: impl Into<String>) -> Error {
     Error::new(ErrorCode::InvalidArgument, message)
 }
 
+pub(crate) fn code_named(name: &str) -> Option<ErrorCode> {
+    let code = ErrorCode::ALL.iter().find(|code| code.name() == name);
+    code.copied()
+}
+
 /// The record for an error that Java detects itself.
 #[uniffi::export]
 fn failure(code: String, message: String) -> RawFailure {
-    let known = ErrorCode::ALL.iter().find(|known| known.name() == code);
-    Error::new(known.copied().unwrap_or(ErrorCode::Internal), message).into()
+    Error::new(code_named(&code).unwrap_or(ErrorCode::Internal), message).into()
 }

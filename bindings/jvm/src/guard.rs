@@ -1,20 +1,23 @@
-//! Guards: a lock, permit, leadership, lease, claim, barrier, participation or run that is held until it is released.
+//! Guards: a lock, permit, leadership, lease, claim, barrier, participation, run or partition.
 
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use quorate::election::Leadership;
 use quorate::lease::Lease;
 use quorate::lock::{Fence, LockGuard};
+use quorate::partitions::Tenure;
+use quorate::runner::Subject;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::Holding;
 
 use crate::arguments::{self, nanos};
 use crate::discovery::RawInstance;
-use crate::error::{NativeError, Result, invalid};
+use crate::error::{Result, invalid};
 use crate::kv::{RawOp, execute_fenced};
 use crate::operation::operation;
-use crate::queue::RawItem;
 use crate::registration::registration;
 use crate::value::Value;
 
@@ -24,7 +27,8 @@ use crate::value::Value;
 pub(crate) struct RawGuard(Held);
 
 enum Held {
-    Lock(Holding<LockGuard>, Fence),
+    /// Only a partition has a tenure.
+    Lock(Holding<LockGuard>, Fence, Option<Tenure>),
     Leadership(Holding<Leadership>, Fence),
     Lease(Holding<Lease>),
 }
@@ -33,23 +37,45 @@ enum Held {
 macro_rules! any {
     ($guard:expr, $holding:ident => $expression:expr) => {
         match &$guard.0 {
-            Held::Lock($holding, _) => $expression,
+            Held::Lock($holding, ..) => $expression,
             Held::Leadership($holding, _) => $expression,
             Held::Lease($holding) => $expression,
         }
     };
 }
 
-fn unsupported(method: &str) -> NativeError {
-    invalid(format!("this kind of guard has no {method}")).into()
+fn unsupported(method: &str) -> Error {
+    invalid(format!("this kind of guard has no {method}"))
 }
 
 impl RawGuard {
-    fn fence(&self) -> Result<Fence> {
+    pub(crate) fn fence(&self) -> Result<Fence, Error> {
         match &self.0 {
-            Held::Lock(_, fence) | Held::Leadership(_, fence) => Ok(fence.clone()),
+            Held::Lock(_, fence, _) | Held::Leadership(_, fence) => Ok(fence.clone()),
             Held::Lease(_) => Err(unsupported("fence")),
         }
+    }
+
+    pub(crate) fn lock(&self) -> Result<&Holding<LockGuard>, Error> {
+        match &self.0 {
+            Held::Lock(holding, ..) => Ok(holding),
+            _ => Err(unsupported("finish")),
+        }
+    }
+
+    pub(crate) fn tenure(&self) -> Result<&Tenure, Error> {
+        match &self.0 {
+            Held::Lock(.., Some(tenure)) => Ok(tenure),
+            _ => Err(unsupported("partition")),
+        }
+    }
+
+    pub(crate) fn give_up(&self) -> Result<BoxFuture<'static, Result<(), Error>>, Error> {
+        Ok(match &self.0 {
+            Held::Lock(holding, ..) => holding.give_up(LockGuard::unlock)?.boxed(),
+            Held::Leadership(holding, _) => holding.give_up(Leadership::resign)?.boxed(),
+            Held::Lease(holding) => holding.give_up(Lease::revoke)?.boxed(),
+        })
     }
 }
 
@@ -71,11 +97,19 @@ impl RawGuard {
     }
 
     fn release(&self) -> Result<i64> {
-        match &self.0 {
-            Held::Lock(holding, _) => operation(holding.give_up(LockGuard::unlock)?),
-            Held::Leadership(holding, _) => operation(holding.give_up(Leadership::resign)?),
-            Held::Lease(holding) => operation(holding.give_up(Lease::revoke)?),
+        operation(self.give_up()?)
+    }
+
+    /// Releases a claim, whose item waits for `delay` and keeps `error`.
+    fn release_claim(&self, delay: Option<i64>, error: Option<String>) -> Result<i64> {
+        let fence = self.fence()?;
+        if let Some(delay) = delay {
+            fence.set_delay(arguments::duration("delay", delay)?)?;
         }
+        if let Some(error) = error {
+            fence.set_error(&error);
+        }
+        self.release()
     }
 
     /// Keeps the guard renewed until it is released, also after a loss.
@@ -94,10 +128,7 @@ impl RawGuard {
 
     /// Acknowledges a claim, records a run as done, or leaves a double barrier.
     fn finish(&self, timeout: Option<i64>) -> Result<i64> {
-        let Held::Lock(holding, _) = &self.0 else {
-            return Err(unsupported("finish"));
-        };
-        operation(holding.finish(arguments::timeout(timeout)?)?)
+        operation(self.lock()?.finish(arguments::timeout(timeout)?)?)
     }
 
     /// A fenced put or transaction.
@@ -107,7 +138,7 @@ impl RawGuard {
 
     fn proclaim(&self, value: Vec<u8>) -> Result<i64> {
         let Held::Leadership(holding, _) = &self.0 else {
-            return Err(unsupported("proclaim"));
+            return Err(unsupported("proclaim").into());
         };
         let resigned = || Error::new(ErrorCode::LockLost, "the leadership was already resigned");
         operation(holding.using(|leadership| leadership.proclaim(value).boxed(), resigned)?)
@@ -120,7 +151,17 @@ impl RawGuard {
     }
 }
 
-pub(crate) fn guard_value(guard: LockGuard, item: Option<RawItem>) -> Value {
+pub(crate) fn guard_value(guard: LockGuard, subject: Option<Subject>) -> Value {
+    let (mut item, mut scheduled, mut tenure) = (None, None, None);
+    match subject {
+        Some(Subject::Item(claimed)) => item = Some(claimed.into()),
+        Some(Subject::Time(time)) => {
+            let elapsed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            scheduled = elapsed.as_millis().try_into().ok();
+        }
+        Some(Subject::Partition(owned)) => tenure = Some(owned),
+        None => {}
+    }
     let (lost, fence) = (guard.lost(), guard.fence());
     fence.set_collectable();
     Value::Guard {
@@ -128,7 +169,12 @@ pub(crate) fn guard_value(guard: LockGuard, item: Option<RawItem>) -> Value {
         key: guard.key().to_vec(),
         token: guard.token(),
         item,
-        guard: Arc::new(RawGuard(Held::Lock(Holding::new(guard, lost), fence))),
+        scheduled,
+        guard: Arc::new(RawGuard(Held::Lock(
+            Holding::new(guard, lost),
+            fence,
+            tenure,
+        ))),
     }
 }
 
@@ -147,6 +193,7 @@ impl From<Leadership> for Value {
             key: leadership.key().to_vec(),
             token: leadership.token(),
             item: None,
+            scheduled: None,
             guard: Arc::new(RawGuard(Held::Leadership(
                 Holding::new(leadership, lost),
                 fence,

@@ -1,12 +1,14 @@
 //! Work queues.
 
 use quorate::queue::{Item, ItemOptions, Queue, QueueStatus, UndeliveredClaim};
+use quorate::runner::Turn;
 
+use crate::RUNTIMES;
 use crate::arguments::{self, Optional, count};
 use crate::client::RawClient;
 use crate::error::Result;
-use crate::guard::guard_value;
 use crate::operation::operation;
+use crate::runner::RawRunner;
 use crate::value::{Value, list};
 
 #[uniffi::export]
@@ -28,6 +30,7 @@ impl RawClient {
         let queue = self
             .client
             .queue(name)
+            .limits(self.limits.clone())
             .with_flag(priority, Queue::priority)
             .with_duration("ttl", ttl, Queue::ttl)?
             .with_count("maxDeliveries", max_deliveries, Queue::max_deliveries)?
@@ -51,7 +54,19 @@ impl RawQueue {
         name: Option<String>,
         idempotency_key: Option<String>,
     ) -> Result<i64> {
+        self.put_delayed(value, priority, name, idempotency_key, 0)
+    }
+
+    fn put_delayed(
+        &self,
+        value: Vec<u8>,
+        priority: Option<i64>,
+        name: Option<String>,
+        idempotency_key: Option<String>,
+        delay: i64,
+    ) -> Result<i64> {
         let options = ItemOptions::new()
+            .delay(arguments::duration("delay", delay)?)
             .with_count("priority", priority, ItemOptions::priority)?
             .with(name, ItemOptions::name)
             .with(idempotency_key, ItemOptions::idempotency_key);
@@ -63,6 +78,20 @@ impl RawQueue {
     fn claim(&self, timeout: Option<i64>) -> Result<i64> {
         let (queue, timeout) = (self.0.clone(), arguments::timeout(timeout)?);
         operation(async move { Ok(queue.claim(timeout).await?.undelivered()) })
+    }
+
+    fn runner(
+        &self,
+        concurrency: Option<i64>,
+        retry_delay: Option<i64>,
+        max_retry_delay: Option<i64>,
+    ) -> Result<RawRunner> {
+        let _inside = RUNTIMES.handle()?.enter();
+        let queue = (self.0.clone())
+            .with_count("concurrency", concurrency, Queue::concurrency)?
+            .with_duration("retryDelay", retry_delay, Queue::retry_delay)?
+            .with_duration("maxRetryDelay", max_retry_delay, Queue::max_retry_delay)?;
+        Ok(RawRunner::worker(queue.runner()?))
     }
 
     fn release(&self) -> Result<i64> {
@@ -105,6 +134,7 @@ pub(crate) struct RawItem {
     name: Option<String>,
     priority: i32,
     deliveries: i64,
+    last_error: Option<String>,
 }
 
 impl From<Item> for RawItem {
@@ -114,14 +144,14 @@ impl From<Item> for RawItem {
             name: item.name,
             priority: item.priority.into(),
             deliveries: item.deliveries.into(),
+            last_error: item.last_error,
         }
     }
 }
 
 impl From<UndeliveredClaim> for Value {
     fn from(claim: UndeliveredClaim) -> Self {
-        let (guard, item) = claim.into_parts();
-        guard_value(guard, Some(item.into()))
+        Turn::from(claim).into()
     }
 }
 
@@ -130,6 +160,7 @@ impl From<QueueStatus> for Value {
         Self::QueueStatus {
             ready: status.ready.cast_signed(),
             claimed: status.claimed.cast_signed(),
+            delayed: status.delayed.cast_signed(),
             dead: status.dead.cast_signed(),
             waiting: status.waiting.cast_signed(),
             opened: status.open,

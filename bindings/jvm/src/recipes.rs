@@ -13,6 +13,7 @@ use crate::arguments::{self, Optional, count, duration, nanos};
 use crate::client::RawClient;
 use crate::error::{Result, invalid};
 use crate::operation::operation;
+use crate::runner::RawRunner;
 use crate::stream::RawStream;
 use crate::value::{Value, list};
 
@@ -32,7 +33,7 @@ impl RawClient {
         ttl: Option<i64>,
         timeout: Option<i64>,
     ) -> Result<i64> {
-        let request = self.client.lock(name);
+        let request = self.client.lock(name).limits(self.limits.clone());
         acquire(request.with_flag(shared, LockRequest::shared), ttl, timeout)
     }
 
@@ -40,6 +41,7 @@ impl RawClient {
         let request = self
             .client
             .lock(name)
+            .limits(self.limits.clone())
             .with_flag(shared, LockRequest::shared)
             .with_duration("ttl", ttl, LockRequest::ttl)?;
         operation(request.try_acquire())
@@ -53,13 +55,14 @@ impl RawClient {
         timeout: Option<i64>,
     ) -> Result<i64> {
         let request = self.client.semaphore(name, count("limit", limit)?);
-        acquire(request, ttl, timeout)
+        acquire(request.limits(self.limits.clone()), ttl, timeout)
     }
 
     fn try_semaphore(&self, name: String, limit: i64, ttl: Option<i64>) -> Result<i64> {
         let request = self.client.semaphore(name, count("limit", limit)?);
         operation(
             request
+                .limits(self.limits.clone())
                 .with_duration("ttl", ttl, LockRequest::ttl)?
                 .try_acquire(),
         )
@@ -75,9 +78,19 @@ impl RawClient {
         let election = self
             .client
             .election(name)
+            .limits(self.limits.clone())
             .with_duration("ttl", ttl, Election::ttl)?
             .with_duration("timeout", timeout, Election::timeout)?;
         operation(async move { election.campaign(value).await })
+    }
+
+    fn run_as_leader(&self, name: String, value: Vec<u8>, ttl: Option<i64>) -> Result<RawRunner> {
+        let election = self
+            .client
+            .election(name)
+            .limits(self.limits.clone())
+            .with_duration("ttl", ttl, Election::ttl)?;
+        Ok(RawRunner::leader(election, value))
     }
 
     fn leader(&self, name: String) -> Result<i64> {
@@ -148,6 +161,7 @@ impl RawClient {
         let once = self
             .client
             .once(name, scheduled)
+            .limits(self.limits.clone())
             .with_duration("ttl", ttl, Once::ttl)?
             .with_duration("timeout", timeout, Once::timeout)?;
         operation(async move { Ok(once.acquire().await?.map(Run::into_guard)) })

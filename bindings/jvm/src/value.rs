@@ -43,13 +43,14 @@ pub(crate) enum Value {
         revision: i64,
         events: Vec<RawKeyEvent>,
     },
-    /// Only a claim has an item.
+    /// Only a claim has an item, and only a scheduled run has a time, in milliseconds since 1970.
     Guard {
         guard: Arc<RawGuard>,
         name: String,
         key: Vec<u8>,
         token: i64,
         item: Option<RawItem>,
+        scheduled: Option<i64>,
     },
     Lease {
         guard: Arc<RawGuard>,
@@ -70,6 +71,7 @@ pub(crate) enum Value {
     QueueStatus {
         ready: i64,
         claimed: i64,
+        delayed: i64,
         dead: i64,
         waiting: i64,
         opened: bool,

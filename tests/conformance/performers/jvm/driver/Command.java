@@ -58,6 +58,11 @@ final class Command extends Arguments {
     return (T) form.call(target, method, given, cancelled);
   }
 
+  /** Like {@link #call}, for a call of the command's job, which cancelling does not reach. */
+  void callInJob(Object target, String method, Object... arguments) {
+    form.call(target, method, arguments, new CompletableFuture<>());
+  }
+
   /** Like {@link #call}, for a result that is optional in Java and nullable in Kotlin. */
   <T> Optional<T> callOptional(Object target, String method, Object... arguments) {
     return form == Form.KOTLIN

@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
+import java.util.function.Function;
 import kotlin.ResultKt;
 import kotlin.Unit;
 import kotlin.coroutines.Continuation;
@@ -16,11 +17,12 @@ import kotlin.jvm.functions.Function2;
 import kotlinx.coroutines.Dispatchers;
 import kotlinx.coroutines.Job;
 import kotlinx.coroutines.JobKt;
+import kotlinx.coroutines.future.FutureKt;
 
 /** Calls one of the SDK's suspending extensions in the way that compiled Kotlin does. */
 final class Coroutine implements Continuation<Object> {
   private static final List<String> FILES =
-      List.of("Clients", "Services", "Locks", "Recipes", "Flows");
+      List.of("Clients", "Services", "Locks", "Recipes", "Flows", "Jobs");
 
   final CompletableFuture<Object> result = new CompletableFuture<>();
   private final Job job = JobKt.Job((Job) null);
@@ -30,6 +32,13 @@ final class Coroutine implements Continuation<Object> {
       body.accept(argument);
       return Unit.INSTANCE;
     };
+  }
+
+  /** A suspending lambda that awaits the future of {@code body}. */
+  static <T> Function2<T, Continuation<Object>, Object> awaiting(
+      Function<T, CompletableFuture<?>> body) {
+    return (argument, continuation) ->
+        FutureKt.await(body.apply(argument).thenApply(done -> (Object) Unit.INSTANCE), continuation);
   }
 
   /** Runs the extension that corresponds to a blocking method, until it first suspends. */

@@ -27,6 +27,7 @@ final class Performer {
           KeyOps.class,
           HoldingOps.class,
           RecipeOps.class,
+          JobOps.class,
           ConfigOps.class,
           StreamOps.class,
           Performer.class);

@@ -16,6 +16,7 @@ import io.quorate.Participant;
 import io.quorate.QueueItem;
 import io.quorate.QueueOptions;
 import io.quorate.QueueStatus;
+import io.quorate.ReleaseOptions;
 import io.quorate.Run;
 import io.quorate.WorkQueue;
 import java.time.Instant;
@@ -47,17 +48,25 @@ final class RecipeOps {
     c.optional("priority", INT).ifPresent(options::priority);
     c.optional("name", TEXT).ifPresent(options::name);
     c.optional("idempotency_key", TEXT).ifPresent(options::idempotencyKey);
+    c.optional("delay_ms", MILLIS).ifPresent(options::delay);
     return new Fields().set("added", c.call(queueOf(c), "put", c.bytes("value"), options));
   }
 
   static Fields claim(Command c) {
     Claim claim = c.call(queueOf(c), "claim", c.timeout());
-    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries());
+    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries(), claim.lastError());
     return Values.item(HoldingOps.acquired(c, claim), item);
   }
 
   static void ack(Command c) {
     c.call(c.named("holding", Claim.class), "ack");
+  }
+
+  static void releaseClaim(Command c) {
+    var options = new ReleaseOptions();
+    c.optional("delay_ms", MILLIS).ifPresent(options::delay);
+    c.optional("last_error", TEXT).ifPresent(options::error);
+    c.call(c.named("holding", Claim.class), "release", options);
   }
 
   static void releaseQueue(Command c) {
@@ -69,6 +78,7 @@ final class RecipeOps {
     return new Fields()
         .set("ready", status.ready())
         .set("claimed", status.claimed())
+        .set("delayed", status.delayed())
         .set("dead", status.dead())
         .set("waiting", status.waiting())
         .set("open", status.open());

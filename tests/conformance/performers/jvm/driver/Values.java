@@ -121,7 +121,8 @@ final class Values {
         .set("value", item.value())
         .set("name", item.name())
         .set("priority", item.priority())
-        .set("deliveries", item.deliveries());
+        .set("deliveries", item.deliveries())
+        .set("last_error", item.lastError());
   }
 
   static Fields snapshot(ConfigSnapshot snapshot) {

@@ -38,6 +38,11 @@ public final class Claim extends Guard {
     return item.deliveries();
   }
 
+  /** Why the item's last delivery has failed, if its consumer has said so or died. */
+  public Optional<String> lastError() {
+    return item.lastError();
+  }
+
   /**
    * Removes the item from the queue, also on an interrupted thread. After {@link
    * UnavailableException} or {@link QuorateTimeoutException}, the outcome is unknown.
@@ -61,5 +66,20 @@ public final class Claim extends Guard {
   /** The asynchronous form of {@link #release()}. */
   public CompletableFuture<Void> releaseAsync() {
     return releaseOp().future();
+  }
+
+  /** Like {@link #release()}, with a delay or an error for the item. */
+  public void release(ReleaseOptions options) {
+    releaseOp(options).awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #release(ReleaseOptions)}. */
+  public CompletableFuture<Void> releaseAsync(ReleaseOptions options) {
+    return releaseOp(options).future();
+  }
+
+  Pending<Void> releaseOp(ReleaseOptions options) {
+    Objects.requireNonNull(options, "options");
+    return endOp(() -> raw.releaseClaim(Native.nanosOrNull(options.delay), options.error));
   }
 }

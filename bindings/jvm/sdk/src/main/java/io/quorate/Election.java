@@ -5,15 +5,30 @@ import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /** An election, which has one leader at a time. Candidates win in the order of arrival. */
 public final class Election {
+  /**
+   * The work of a leader; see {@link Election#run(String, Job)}.
+   *
+   * @param <E> the checked exception that it throws, if any
+   */
+  @FunctionalInterface
+  public interface Job<E extends Exception> {
+    /** Works until its thread is interrupted; {@code leadership} offers fenced writes. */
+    void run(Leadership leadership) throws E;
+  }
+
+  private final CompletableFuture<Void> cancelled = new CompletableFuture<>();
   private final RawClient client;
   private final String name;
   private @Nullable Duration ttl;
   private @Nullable Duration timeout;
+  private @Nullable HoldLimits limits;
 
   Election(RawClient client, String name) {
     this.client = client;
@@ -35,6 +50,69 @@ public final class Election {
   public Election timeout(Duration timeout) {
     this.timeout = Objects.requireNonNull(timeout, "timeout");
     return this;
+  }
+
+  /** Ends the leadership if this program hangs; no limits by default. */
+  public Election limits(HoldLimits limits) {
+    this.limits = Objects.requireNonNull(limits, "limits");
+    return this;
+  }
+
+  /**
+   * Calls {@code job} whenever this program becomes the leader, also after outages; others then see
+   * {@code value}. The {@link #timeout} does not apply.
+   *
+   * <p>The job has a thread of its own, which is interrupted if the leadership is lost. While a
+   * server has the lease, no other leader starts before the job has ended. The next campaign then
+   * begins, as it does if an outage has caused the job's exception. If the job returns while it
+   * leads, or throws for another reason, this resigns and does the same.
+   *
+   * @throws CancelledException after {@link #cancel()} or an interrupt, once the job has ended
+   * @throws ClosedException once the client is closed
+   */
+  public <E extends Exception> void run(String value, Job<E> job) throws E {
+    run(Bytes.of(value, "value"), job);
+  }
+
+  /**
+   * The asynchronous form of {@link #run(String, Job)}: the job ends when its stage completes, and
+   * has to watch for the loss itself.
+   */
+  public CompletableFuture<Void> runAsync(
+      String value, Function<Leadership, ? extends CompletionStage<?>> job) {
+    return loop(() -> Bytes.of(value, "value")).future(job);
+  }
+
+  /** Like {@link #run(String, Job)}, with a binary value. */
+  public <E extends Exception> void run(Bytes value, Job<E> job) throws E {
+    loop(() -> value).run(Objects.requireNonNull(job, "job")::run);
+  }
+
+  /** The asynchronous form of {@link #run(Bytes, Job)}. */
+  public CompletableFuture<Void> runAsync(
+      Bytes value, Function<Leadership, ? extends CompletionStage<?>> job) {
+    return loop(() -> value).future(job);
+  }
+
+  JobLoop<Leadership> loop(Supplier<Bytes> value) {
+    return new JobLoop<>(
+        () ->
+            HoldLimits.apply(
+                limits,
+                client,
+                limited ->
+                    limited.runAsLeader(
+                        name, Bytes.array(value.get(), "value"), Native.nanosOrNull(ttl))),
+        granted -> new Leadership(client, granted),
+        cancelled);
+  }
+
+  /**
+   * Makes every {@code run} of this object throw {@link CancelledException}, also a later one. Its
+   * job first sees a loss. This never waits.
+   */
+  public void cancel() {
+    cancelled.complete(null);
   }
 
   /**
@@ -64,11 +142,15 @@ public final class Election {
   Pending<Leadership> campaignOp(Supplier<Bytes> value) {
     return Pending.of(
         () ->
-            client.campaign(
-                name,
-                Bytes.array(value.get(), "value"),
-                Native.nanosOrNull(ttl),
-                Native.nanosOrNull(timeout)),
+            HoldLimits.apply(
+                limits,
+                client,
+                limited ->
+                    limited.campaign(
+                        name,
+                        Bytes.array(value.get(), "value"),
+                        Native.nanosOrNull(ttl),
+                        Native.nanosOrNull(timeout))),
         granted -> new Leadership(client, granted));
   }
 

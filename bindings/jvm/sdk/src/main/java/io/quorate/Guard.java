@@ -7,12 +7,12 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lock, permit, leadership, claim, run or barrier that this program holds. Its writes are fenced:
- * the server applies them only while the guard is still held, and otherwise they throw {@link
- * LockLostException}.
+ * A lock, permit, leadership, claim, run, partition or barrier that this program holds. Its writes
+ * are fenced: the server applies them only while the guard is still held, and otherwise they throw
+ * {@link LockLostException}.
  */
 public abstract sealed class Guard extends Holding
-    permits LockGuard, Leadership, Claim, Participant, Run {
+    permits LockGuard, Leadership, Claim, Participant, Run, ScheduledRun, Partition {
   final String name;
   final Workers workers;
   private final Bytes key;

@@ -77,12 +77,13 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
   }
 
   Pending<Void> endOp(Native.Call<Long> end) {
-    return Pending.of(
-        () -> {
-          long operation = end.call();
-          Held.forget(raw);
-          Workers.forget(raw);
-          return operation;
-        });
+    return Pending.of(() -> ending(end.call()));
+  }
+
+  /** Leaves the guard to the operation that ends it, and returns that. */
+  long ending(long operation) {
+    Held.forget(raw);
+    Workers.forget(raw);
+    return operation;
   }
 }

@@ -1,5 +1,6 @@
 package io.quorate;
 
+import java.time.Duration;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
@@ -8,6 +9,7 @@ public final class ItemOptions {
   @Nullable Long priority;
   @Nullable String name;
   @Nullable String idempotencyKey;
+  @Nullable Duration delay;
 
   /** No options. */
   public ItemOptions() {}
@@ -27,6 +29,12 @@ public final class ItemOptions {
   /** Adds the item only if no recent put had the same key. */
   public ItemOptions idempotencyKey(String idempotencyKey) {
     this.idempotencyKey = Objects.requireNonNull(idempotencyKey, "idempotencyKey");
+    return this;
+  }
+
+  /** How long the item waits before it is delivered. */
+  public ItemOptions delay(Duration delay) {
+    this.delay = Objects.requireNonNull(delay, "delay");
     return this;
   }
 }

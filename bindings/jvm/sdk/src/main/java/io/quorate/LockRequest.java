@@ -16,6 +16,7 @@ public final class LockRequest {
   private final @Nullable Integer limit;
   private @Nullable Duration ttl;
   private @Nullable Duration timeout;
+  private @Nullable HoldLimits limits;
   private boolean shared;
 
   LockRequest(RawClient client, String name, @Nullable Integer limit) {
@@ -38,6 +39,12 @@ public final class LockRequest {
   /** How long {@link #acquire()} waits; without limit by default. Zero tries once. */
   public LockRequest timeout(Duration timeout) {
     this.timeout = Objects.requireNonNull(timeout, "timeout");
+    return this;
+  }
+
+  /** Ends the lock if this program hangs; no limits by default. */
+  public LockRequest limits(HoldLimits limits) {
+    this.limits = Objects.requireNonNull(limits, "limits");
     return this;
   }
 
@@ -89,9 +96,13 @@ public final class LockRequest {
     Long timeout = Native.nanosOrNull(this.timeout);
     return Pending.of(
         () ->
-            limit == null
-                ? client.lock(name, shared, ttl, timeout)
-                : client.semaphore(name, limit, ttl, timeout),
+            HoldLimits.apply(
+                limits,
+                client,
+                limited ->
+                    limit == null
+                        ? limited.lock(name, shared, ttl, timeout)
+                        : limited.semaphore(name, limit, ttl, timeout)),
         granted -> new LockGuard(client, granted));
   }
 
@@ -99,9 +110,13 @@ public final class LockRequest {
     Long ttl = Native.nanosOrNull(this.ttl);
     return Pending.of(
         () ->
-            limit == null
-                ? client.tryLock(name, shared, ttl)
-                : client.trySemaphore(name, limit, ttl),
+            HoldLimits.apply(
+                limits,
+                client,
+                limited ->
+                    limit == null
+                        ? limited.tryLock(name, shared, ttl)
+                        : limited.trySemaphore(name, limit, ttl)),
         granted -> new LockGuard(client, granted));
   }
 }

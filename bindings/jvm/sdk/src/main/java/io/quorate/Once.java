@@ -28,6 +28,7 @@ public final class Once {
   private final Instant scheduled;
   private @Nullable Duration ttl;
   private @Nullable Duration timeout;
+  private @Nullable HoldLimits limits;
 
   Once(RawClient client, String name, Instant scheduled) {
     this.client = client;
@@ -52,6 +53,12 @@ public final class Once {
     return this;
   }
 
+  /** Ends the run if this program hangs; no limits by default. */
+  public Once limits(HoldLimits limits) {
+    this.limits = Objects.requireNonNull(limits, "limits");
+    return this;
+  }
+
   /**
    * The right to run the job, or empty if it is done. Waits while another replica runs it.
    *
@@ -70,12 +77,16 @@ public final class Once {
   Pending<Optional<Run>> acquireOp() {
     return Pending.optional(
         () ->
-            client.once(
-                name,
-                scheduled.getEpochSecond(),
-                scheduled.getNano(),
-                Native.nanosOrNull(ttl),
-                Native.nanosOrNull(timeout)),
+            HoldLimits.apply(
+                limits,
+                client,
+                limited ->
+                    limited.once(
+                        name,
+                        scheduled.getEpochSecond(),
+                        scheduled.getNano(),
+                        Native.nanosOrNull(ttl),
+                        Native.nanosOrNull(timeout))),
         granted -> new Run(client, granted));
   }
 

@@ -38,7 +38,7 @@ final class OpenClients {
 
   /**
    * Other threads and hooks run on, so their guards signal the loss but stay renewed until the JVM
-   * halts.
+   * halts. The loss interrupts the job of a {@code run}, so waiting for it saves others the TTL.
    */
   private static void exit() {
     List<RawClient> clients =
@@ -48,10 +48,15 @@ final class OpenClients {
             .toList();
     List<RawGuard> unused =
         clients.stream().flatMap(client -> Workers.claimForCloser(client).stream()).toList();
+    CompletableFuture<?>[] turns =
+        clients.stream()
+            .flatMap(client -> Workers.turnsBesideCloser(client).stream())
+            .toArray(CompletableFuture<?>[]::new);
     long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(1);
     try {
       runAll(clients.stream().map(client -> Pending.of(client::beginExit)), deadline);
       runAll(unused.stream().map(guard -> Pending.of(guard::release)), deadline);
+      awaitAll(turns, deadline);
     } catch (InterruptedException | ExecutionException | TimeoutException e) {
       Logs.LOGGER.warn(
           "closing took over 1 s at exit; instances and locks may stay until their TTL");
@@ -63,6 +68,11 @@ final class OpenClients {
       throws InterruptedException, ExecutionException, TimeoutException {
     CompletableFuture<?>[] started =
         operations.map(operation -> operation.start().done()).toArray(CompletableFuture<?>[]::new);
-    CompletableFuture.allOf(started).get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
+    awaitAll(started, deadline);
+  }
+
+  private static void awaitAll(CompletableFuture<?>[] futures, long deadline)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    CompletableFuture.allOf(futures).get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
   }
 }

@@ -155,7 +155,7 @@ final class Pending<T extends @Nullable Object> {
     }
   }
 
-  private static QuorateException interrupted() {
+  static QuorateException interrupted() {
     return QuorateException.of(ErrorCode.CANCELLED, "the thread was interrupted");
   }
 }

@@ -5,9 +5,9 @@ import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The settings of a {@link WorkQueue}. All but the TTL are stored on the queue's first use. Later,
- * an option that is not set follows the stored one, and a different one makes calls throw {@link
- * ConflictException}.
+ * The settings of a {@link WorkQueue}. All but the TTL and the limits are stored on the queue's
+ * first use. Later, an option that is not set follows the stored one, and a different one makes
+ * calls throw {@link ConflictException}.
  */
 public final class QueueOptions {
   boolean priority;
@@ -16,6 +16,7 @@ public final class QueueOptions {
   @Nullable Long opensAtSize;
   @Nullable String opensOnItem;
   boolean opensOnRelease;
+  @Nullable HoldLimits limits;
 
   /** The default settings. */
   public QueueOptions() {}
@@ -29,6 +30,12 @@ public final class QueueOptions {
   /** The time after which the item of a dead consumer is delivered again; 10 seconds by default. */
   public QueueOptions ttl(Duration ttl) {
     this.ttl = Objects.requireNonNull(ttl, "ttl");
+    return this;
+  }
+
+  /** Ends a claim if this program hangs; no limits by default. */
+  public QueueOptions limits(HoldLimits limits) {
+    this.limits = Objects.requireNonNull(limits, "limits");
     return this;
   }
 

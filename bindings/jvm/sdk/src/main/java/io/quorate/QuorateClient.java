@@ -310,7 +310,7 @@ public final class QuorateClient implements AutoCloseable {
     return Pending.optional(() -> raw.leaseTimeToLive(id), LeaseInfo::from);
   }
 
-  // Queues, barriers and run once
+  // Queues, barriers, schedules and partitions
 
   /** A work queue with its stored settings, or the defaults. */
   public WorkQueue queue(String name) {
@@ -335,6 +335,21 @@ public final class QuorateClient implements AutoCloseable {
   /** Names one time of a job's schedule. Pass the scheduled time, not the current time. */
   public Once once(String name, Instant scheduled) {
     return new Once(raw, name, scheduled);
+  }
+
+  /**
+   * Names a job and its times. Nothing runs until {@link Schedule#run}.
+   *
+   * @param when a cron expression of five fields, or of six with seconds first; or a period such as
+   *     {@code 15m}
+   */
+  public Schedule schedule(String name, String when) {
+    return new Schedule(raw, name, when);
+  }
+
+  /** Names a group of partitions, which its live workers divide among them. */
+  public Partitions partitions(String name) {
+    return new Partitions(raw, name);
   }
 
   // Registration and discovery

@@ -8,8 +8,6 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
-import java.util.concurrent.Executors;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -18,15 +16,6 @@ import org.jspecify.annotations.Nullable;
  */
 public final class Registration implements AutoCloseable {
   static final Duration CHECK_INTERVAL = Duration.ofSeconds(3);
-
-  /** One thread for each check in progress, so that checks that hang delay nothing else. */
-  private static final Executor CHECKERS =
-      Executors.newCachedThreadPool(
-          task -> {
-            var thread = new Thread(task, "quorate-check");
-            thread.setDaemon(true);
-            return thread;
-          });
 
   private final RawRegistration raw;
   private final Value.Registration registered;
@@ -117,9 +106,7 @@ public final class Registration implements AutoCloseable {
    */
   public void check(Callable<Boolean> healthy, Duration interval) {
     requireNonNull(healthy, "healthy");
-    checks(interval)
-        .forEachAsync(
-            request -> CHECKERS.execute(() -> request.getCheck().report(isHealthy(healthy))));
+    HealthChecks.serve(checks(interval), healthy, this::logFailedCheck);
   }
 
   /** Removes the instance; does nothing the second time. An interrupt does not cancel it. */
@@ -167,15 +154,5 @@ public final class Registration implements AutoCloseable {
 
   void logFailedCheck(Throwable failure) {
     Logs.notice("the health check of " + this + " threw an exception", failure);
-  }
-
-  private boolean isHealthy(Callable<Boolean> healthy) {
-    try {
-      return healthy.call();
-    } catch (Throwable failure) {
-      // Also an Error: ending the checks would leave the instance up.
-      logFailedCheck(failure);
-      return false;
-    }
   }
 }

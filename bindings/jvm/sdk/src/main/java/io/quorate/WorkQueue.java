@@ -7,6 +7,8 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.function.Function;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
@@ -15,8 +17,16 @@ import org.jspecify.annotations.Nullable;
  * it caches settings and leases.
  */
 public final class WorkQueue {
+  /** The work on one item; see {@link WorkQueue#run(Job)}. */
+  @FunctionalInterface
+  public interface Job {
+    /** Returning acknowledges the item; {@code claim} offers fenced writes. */
+    void run(Claim claim) throws Exception;
+  }
+
   static final int DEAD_LETTERS = 100;
 
+  private final CompletableFuture<Void> stopped = new CompletableFuture<>();
   private final RawClient client;
   private final String name;
   private final RawQueue raw;
@@ -27,14 +37,18 @@ public final class WorkQueue {
     raw =
         Native.call(
             () ->
-                client.queue(
-                    name,
-                    options.priority,
-                    Native.nanosOrNull(options.ttl),
-                    options.maxDeliveries,
-                    options.opensAtSize,
-                    options.opensOnItem,
-                    options.opensOnRelease));
+                HoldLimits.apply(
+                    options.limits,
+                    client,
+                    limited ->
+                        limited.queue(
+                            name,
+                            options.priority,
+                            Native.nanosOrNull(options.ttl),
+                            options.maxDeliveries,
+                            options.opensAtSize,
+                            options.opensOnItem,
+                            options.opensOnRelease)));
   }
 
   /** The queue's name. */
@@ -87,12 +101,69 @@ public final class WorkQueue {
 
   Pending<Boolean> putOp(Supplier<Bytes> value, ItemOptions options) {
     return Pending.flag(
+        () -> {
+          byte[] item = Bytes.array(value.get(), "value");
+          return options.delay == null
+              ? raw.put(item, options.priority, options.name, options.idempotencyKey)
+              : raw.putDelayed(
+                  item,
+                  options.priority,
+                  options.name,
+                  options.idempotencyKey,
+                  Native.nanos(options.delay));
+        });
+  }
+
+  /**
+   * Calls {@code job} for each item, through any outage, until {@link #stop()}. Returning
+   * acknowledges the item. An exception is logged and stored with the item, which is delivered
+   * again after a delay. Each job has a thread of its own, which is interrupted if its claim is
+   * lost.
+   *
+   * @throws CancelledException after an interrupt, once the items in hand are finished
+   * @throws ClosedException once the client is closed
+   */
+  public void run(Job job) {
+    run(new WorkerOptions(), job);
+  }
+
+  /**
+   * The asynchronous form of {@link #run(Job)}: a job ends when its stage completes. Cancelling the
+   * future stops the loop, but no job that has started.
+   */
+  public CompletableFuture<Void> runAsync(Function<Claim, ? extends CompletionStage<?>> job) {
+    return runAsync(new WorkerOptions(), job);
+  }
+
+  /** Like {@link #run(Job)}, with options. */
+  public void run(WorkerOptions options, Job job) {
+    loop(options).run(Objects.requireNonNull(job, "job")::run);
+  }
+
+  /** The asynchronous form of {@link #run(WorkerOptions, Job)}. */
+  public CompletableFuture<Void> runAsync(
+      WorkerOptions options, Function<Claim, ? extends CompletionStage<?>> job) {
+    return loop(options).future(job);
+  }
+
+  JobLoop<Claim> loop(WorkerOptions options) {
+    Objects.requireNonNull(options, "options");
+    return new JobLoop<>(
         () ->
-            raw.put(
-                Bytes.array(value.get(), "value"),
-                options.priority,
-                options.name,
-                options.idempotencyKey));
+            raw.runner(
+                options.concurrency,
+                Native.nanosOrNull(options.retryDelay),
+                Native.nanosOrNull(options.maxRetryDelay)),
+        granted -> new Claim(client, granted),
+        stopped);
+  }
+
+  /**
+   * Makes every {@code run} of this object return once its items are finished, also a later one.
+   * This never waits.
+   */
+  public void stop() {
+    stopped.complete(null);
   }
 
   /** Waits for the next item. */

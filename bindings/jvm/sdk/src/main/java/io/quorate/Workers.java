@@ -11,6 +11,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
+import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -31,6 +32,9 @@ final class Workers {
 
   /** The thread that released the guard by closing its client. */
   private volatile @Nullable Thread closer;
+
+  /** Completes when a {@link JobLoop} has ended the guard. */
+  private volatile @Nullable CompletableFuture<?> turn;
 
   private Workers(RawClient client) {
     this.client = client;
@@ -81,6 +85,22 @@ final class Workers {
   static boolean wasReleasedByOther(RawGuard guard) {
     Workers workers = ALL.get(guard);
     return workers != null && workers.closer != null && workers.closer != Thread.currentThread();
+  }
+
+  /** The ends of the turns that run beside the closer of a client. */
+  static List<CompletableFuture<?>> turnsBesideCloser(RawClient client) {
+    List<CompletableFuture<?>> turns = new ArrayList<>();
+    ALL.forEach(
+        (guard, workers) -> {
+          if (workers.client == client && workers.closer == null && workers.turn != null) {
+            turns.add(workers.turn);
+          }
+        });
+    return turns;
+  }
+
+  void setTurn(CompletableFuture<?> turn) {
+    this.turn = turn;
   }
 
   synchronized void addCaller() {

@@ -46,6 +46,10 @@ public suspend fun Claim.awaitAck(): Unit = finishOp(null).releasing()
 /** The suspending form of [Claim.release]. It also runs in a cancelled coroutine. */
 public suspend fun Claim.awaitRelease(): Unit = releaseOp().releasing()
 
+/** The suspending form of [Claim.release]. It also runs in a cancelled coroutine. */
+public suspend fun Claim.awaitRelease(options: ReleaseOptions): Unit =
+    releaseOp(options).releasing()
+
 /** The suspending form of [Barrier.set]. */
 public suspend fun Barrier.awaitSet(): Unit = setOp().completing()
 

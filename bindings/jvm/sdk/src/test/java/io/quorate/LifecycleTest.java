@@ -222,6 +222,19 @@ class LifecycleTest {
     }
   }
 
+  /** Exits while a leader's job runs, as on SIGTERM. */
+  static final class Leading {
+    public static void main(String[] args) throws InterruptedException {
+      QuorateClient client = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL).build();
+      Election.Job<InterruptedException> job =
+          leadership -> {
+            new Thread(() -> System.exit(0)).start();
+            Thread.sleep(TTL.toMillis());
+          };
+      client.election(args[1]).ttl(TTL).run("a", job);
+    }
+  }
+
   /** Has an instance evicted, and a watch ended by its listener. */
   static final class Troubled {
     public static void main(String[] args) {
@@ -273,6 +286,12 @@ class LifecycleTest {
   void anExitReleasesNoLockThatMainHasPassedOn() throws Exception {
     run(Delegating.class, "-ea");
     assertEquals(1, client.range(name + "/").count());
+  }
+
+  @Test
+  void anExitInterruptsAJobAndThenReleasesItsGuard() throws Exception {
+    run(Leading.class, "-ea");
+    eventually(() -> client.election(name).leader().isEmpty());
   }
 
   @Test

@@ -120,6 +120,32 @@ class CoroutinesTest {
   }
 
   @Test
+  fun `a loss cancels the job, and the leader campaigns again`(): Unit = runBlocking {
+    var terms = 0
+    client.election(name).awaitRun("a") { leadership ->
+      if (++terms == 1) {
+        client.deleteAsync(leadership.key())
+        awaitCancellation()
+      }
+    }
+    assertEquals(2, terms)
+  }
+
+  @Test
+  fun `cancelling a schedule leaves the time in hand to other replicas`(): Unit = runBlocking {
+    val started = CompletableDeferred<ScheduledRun>()
+    val replica = launch {
+      client.schedule(name, "1s").ttl(Duration.ofHours(1)).awaitRun { run ->
+        started.complete(run)
+        awaitCancellation()
+      }
+    }
+    val time = started.await().scheduled()
+    replica.cancelAndJoin()
+    assertTrue(client.once(name, time).timeout(Duration.ZERO).awaitRun {})
+  }
+
+  @Test
   fun `checks run until the instance is deregistered`(): Unit = runBlocking {
     client.awaitRegister(name, "127.0.0.1:8080").awaitUse { registration ->
       launch { registration.runChecks(Duration.ofMillis(10)) { false } }

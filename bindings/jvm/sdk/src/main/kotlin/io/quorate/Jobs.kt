@@ -1,0 +1,89 @@
+// Suspending forms of the loops that run jobs, and of the operations on partitions.
+@file:JvmSynthetic
+
+package io.quorate
+
+import java.time.Duration
+import java.util.concurrent.CompletableFuture
+import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.async
+import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.future.await
+import kotlinx.coroutines.isActive
+import kotlinx.coroutines.supervisorScope
+import kotlinx.coroutines.withContext
+
+/** Runs each job as a child coroutine, and returns only when all their guards are ended. */
+private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Unit): Unit =
+    supervisorScope {
+      ensureActive()
+      val ended =
+          loop.start { guard, lost ->
+            guard.workers.addCoroutine()
+            val result = CompletableFuture<Unit>()
+            val child = async { job(guard) }
+            lost.thenRun { child.cancel() }
+            child.invokeOnCompletion { failure ->
+              if (!isActive) loop.abandon()
+              if (failure == null) result.complete(Unit) else result.completeExceptionally(failure)
+            }
+            result
+          }
+      try {
+        // A copy, because a cancelled `await` cancels its future.
+        val failure: Throwable? = ended.copy().await()
+        if (failure != null) throw failure
+      } finally {
+        loop.stop()
+        withContext(NonCancellable) { ended.await() }
+      }
+    }
+
+/** The suspending form of [Election.run]. A loss cancels [job], and so does cancelling this. */
+public suspend fun Election.awaitRun(value: String, job: suspend (Leadership) -> Unit): Unit =
+    awaitRun(Bytes.of(value), job)
+
+/** The suspending form of [Election.run]. A loss cancels [job], and so does cancelling this. */
+public suspend fun Election.awaitRun(value: Bytes, job: suspend (Leadership) -> Unit): Unit =
+    runJobs(loop { value }, job)
+
+/**
+ * The suspending form of [WorkQueue.run]. Losing a claim cancels its [job]. Cancelling this cancels
+ * all jobs, and returns their items to the queue.
+ */
+public suspend fun WorkQueue.awaitRun(
+    options: WorkerOptions = WorkerOptions(),
+    job: suspend (Claim) -> Unit,
+): Unit = runJobs(loop(options), job)
+
+/**
+ * The suspending form of [Schedule.run]. Losing a run cancels its [job]. Cancelling this cancels
+ * all jobs, and leaves their times to other replicas.
+ */
+public suspend fun Schedule.awaitRun(job: suspend (ScheduledRun) -> Unit): Unit =
+    runJobs(loop(), job)
+
+/**
+ * The suspending form of [Partitions.run]. Losing a partition cancels its [job], but a handover
+ * does not. Cancelling this cancels all jobs.
+ */
+public suspend fun Partitions.awaitRun(job: suspend (Partition) -> Unit): Unit =
+    runJobs(loop(), job)
+
+/** The suspending form of [Partitions.add]. */
+public suspend fun Partitions.awaitAdd(names: Collection<String>): Unit = addOp(names).completing()
+
+/** The suspending form of [Partitions.remove]. */
+public suspend fun Partitions.awaitRemove(names: Collection<String>): Unit =
+    removeOp(names).completing()
+
+/** The suspending form of [Partition.save]. */
+public suspend fun Partition.awaitSave(checkpoint: String): Unit = awaitSave(Bytes.of(checkpoint))
+
+/** The suspending form of [Partition.save]. */
+public suspend fun Partition.awaitSave(checkpoint: Bytes): Unit = saveOp { checkpoint }.completing()
+
+/** The suspending form of [Partition.waitStopping]. For reflection, it has the regular name. */
+@JvmName("awaitWaitStopping")
+public suspend fun Partition.awaitStopping(timeout: Duration? = null): Boolean =
+    waitStoppingOp(timeout).suspending()
