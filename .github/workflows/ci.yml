@@ -35,7 +35,7 @@ jobs:
       - name: Install the tools that the tests take from the system
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends cmake iproute2 jq libuv1-dev maven openjdk-17-jdk-headless procps python3-venv
+          apt-get install -y --no-install-recommends cmake iproute2 jq libcurl4-openssl-dev libuv1-dev maven openjdk-17-jdk-headless procps python3-venv
           rustup component add clippy rustfmt
           git config --global --add safe.directory '*'
       - run: .ci/run
