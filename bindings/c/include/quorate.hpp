@@ -395,7 +395,37 @@ class [[nodiscard]] Registration {
  private:
   friend class Client;
   friend class Leadership;
+  friend class Serving;
   detail::Owned<quorate_registration_t, quorate_registration_free> handle_;
+};
+
+/* A server that registers through outages, and drains: see quorate_serving_open(). */
+class [[nodiscard]] Serving {
+ public:
+  /* Waits for the registration; none once the server has begun to leave. */
+  std::optional<Registration> registered(Wait wait = {}) const {
+    Registration registration;
+    detail::call([&](auto error) {
+      return quorate_serving_registered(handle_.get(), wait.limit_ms, wait.cancel,
+                                        detail::Into(registration.handle_), error);
+    });
+    if (!registration.handle_) return std::nullopt;
+    return registration;
+  }
+  /* Call it for each request. If it returns true, respond with `Connection: close`. */
+  bool note_call() const noexcept { return quorate_serving_note_call(handle_.get()); }
+  /* Deregisters, and waits until calls have stopped. False when the time is up: call it again. */
+  bool drain(Wait wait = {}) {
+    quorate_error_t *error = nullptr;
+    quorate_code_t code = quorate_serving_drain(handle_.get(), wait.limit_ms, wait.cancel, &error);
+    if (code != QUORATE_OK && code != QUORATE_TIMEOUT) throw detail::taken(error, code);
+    quorate_error_free(&error);
+    return code == QUORATE_OK;
+  }
+
+ private:
+  friend class Client;
+  detail::Owned<quorate_serving_t, quorate_serving_free> handle_;
 };
 
 /* What a call wants of its instance. */
@@ -1642,6 +1672,18 @@ class Client {
     detail::register_instance(quorate_register, handle_, service, address, given, wait,
                               registration.handle_);
     return registration;
+  }
+  /* Registers a server that listens, in the background. */
+  Serving serving(const std::string &service, const std::string &address,
+                  const InstanceOptions &given = {}) const {
+    Serving serving;
+    auto metadata = detail::labels(given.metadata);
+    auto options = detail::options_of(given, metadata);
+    detail::call([&](auto error) {
+      return quorate_serving_open(handle_.get(), detail::text(service), detail::text(address),
+                                  &options, detail::Into(serving.handle_), error);
+    });
+    return serving;
   }
   View discover(const std::string &service, Wait wait = {}) const {
     detail::Owned<quorate_view_t, quorate_view_free> view;

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use antidote::Mutex;
 use futures::{FutureExt, StreamExt};
 use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
-use quorate_bridge::{Holding, Inherited};
+use quorate_bridge::Inherited;
+use quorate_bridge::serving::{Listed, hold};
 
 use crate::arguments::{
     self, Options, initialise, labels, milliseconds, optional_text, place, quorate_label_t, text,
@@ -31,7 +32,7 @@ pub struct quorate_registration_t {
 opaque!(quorate_registration_t, State, "registration", b"QUregist");
 
 pub(crate) struct State {
-    holding: Holding<Registered>,
+    holding: Listed,
     /// What the program was asked last.
     question: Inherited<Arc<Mutex<Option<Check>>>>,
     id: CString,
@@ -77,15 +78,20 @@ pub(crate) unsafe fn wanted(
 
 /// A new handle that owns a registered instance.
 pub(crate) fn handle(registered: Registered) -> *mut quorate_registration_t {
-    let evicted = registered.eviction().map(drop);
-    give(State {
+    shared_handle(&Arc::new(hold(registered)))
+}
+
+/// A new handle that shares a registered instance. NULL if that was deregistered.
+pub(crate) fn shared_handle(listed: &Listed) -> *mut quorate_registration_t {
+    let state = listed.ask(|registered| State {
         question: Inherited::new(Arc::default()),
         id: c_text(registered.id()),
         namespace: c_text(registered.service().namespace()),
         service: c_text(registered.service().name()),
         address: c_text(registered.address()),
-        holding: Holding::new(registered, evicted),
-    })
+        holding: Arc::clone(listed),
+    });
+    state.ok().flatten().map_or(ptr::null_mut(), give)
 }
 
 /// Registers an instance; returns when a server has it, at most after `timeout_ms` and the request

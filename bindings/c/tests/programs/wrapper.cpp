@@ -329,6 +329,15 @@ static void configuration(const quorate::Client &client) {
   CHECK(config.snapshot().values.size() == 1);
 }
 
+static void drain(const quorate::Client &client) {
+  fails(QUORATE_INVALID_ARGUMENT, [&] { (void)client.serving("no name", "127.0.0.1:80"); });
+  quorate::Serving serving = client.serving("drained", "127.0.0.1:80");
+  CHECK(serving.registered(60s)->address() == "127.0.0.1:80");
+  CHECK(!serving.drain(0s));
+  CHECK(serving.drain());
+  CHECK(serving.note_call() && !serving.registered());
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 2);
   quorate::Options options;
@@ -342,6 +351,7 @@ int main(int argc, char **argv) {
   locks(client);
   keys(client);
   services(client);
+  drain(client);
   policies(client);
   guards(client);
   limits(client);
