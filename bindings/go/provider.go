@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"time"
 	"unsafe"
 )
 
@@ -111,6 +112,33 @@ func reject(err error, grpc bool) Rejection {
 func RefusalMark(status int) string {
 	return readText(func(k *call, text **C.quorate_text_t) C.quorate_code_t {
 		return C.quorate_provider_mark(C.int32_t(status), text, k.err)
+	})
+}
+
+// Served is the end of a request that a middleware has admitted or rejected.
+type Served struct {
+	// Responded is set if a response has begun.
+	Responded bool
+	// Status is its HTTP status or gRPC code.
+	Status int
+	// HasRetryAfter is set if it has the header Retry-After, and Marked if it has [RefusedHeader].
+	HasRetryAfter, Marked bool
+	// Failed is set if the handler failed before the response was complete.
+	Failed bool
+	// Latency is the time until the response began, or else until the request ended.
+	Latency time.Duration
+}
+
+// ReportServed counts a request for this client's instance of service, in memory. Releases, rollouts and alerts then
+// also see callers without an SDK.
+func (c *Client) ReportServed(service string, served Served) error {
+	status := C.int32_t(-1)
+	if served.Responded {
+		status = C.int32_t(served.Status)
+	}
+	return invoke(func(k *call) C.quorate_code_t {
+		return C.quorate_provider_served(c.handle.in(k), k.text(service), status, C.bool(served.HasRetryAfter),
+			C.bool(served.Marked), C.bool(served.Failed), C.int64_t(served.Latency.Microseconds()), k.err)
 	})
 }
 

@@ -20,7 +20,7 @@ type MiddlewareOptions struct {
 	Entry bool
 	// Lane returns the lane of a request. With "" the request keeps its own, unless this is an Entry.
 	Lane func(*http.Request) string
-	// Exempt lists exact paths that are always admitted, such as those of health checks.
+	// Exempt lists exact paths that are always admitted and not reported as served, such as those of health checks.
 	Exempt []string
 	// TrustCallerHeader sets whether the quorate-caller header names a caller that has no verified client
 	// certificate. By default it does so only on connections without TLS.
@@ -30,6 +30,7 @@ type MiddlewareOptions struct {
 // Middleware admits each request by the policy of service, or responds with 403 or 429, or with 503 if the policy
 // cannot be read. A request counts against concurrency limits until its handler returns. The handler finds the
 // established caller in the header [quorate.CallerHeader], and the lane, baggage and trace in the request's context.
+// Each request is reported as served, for the instance that the same client has registered.
 //
 // It fails if the name is invalid or the client is closed. The options may be nil.
 func Middleware(client *quorate.Client, service string, options *MiddlewareOptions) (func(http.Handler) http.Handler, error) {
@@ -59,13 +60,18 @@ func Middleware(client *quorate.Client, service string, options *MiddlewareOptio
 			if o.Labels != nil {
 				call.Labels = func() map[string]string { return o.Labels(r) }
 			}
+			served := provider.Follow(r.Context(), call.Path)
+			defer served.End(true)
 			ctx, release, err := provider.Admit(r.Context(), call)
 			if err != nil {
-				reject(w, err)
+				reject(w, served, err)
 				return
 			}
 			defer release()
-			next.ServeHTTP(marking(ctx, w), r.WithContext(ctx))
+			writer := &observingWriter{ResponseWriter: w, ctx: ctx, served: served}
+			next.ServeHTTP(writer.withInterfaces(), r.WithContext(ctx))
+			writer.begin(http.StatusOK)
+			served.End(false)
 		})
 	}, nil
 }
@@ -79,8 +85,9 @@ func requestPath(r *http.Request) string {
 	return pathOf(target)
 }
 
-func reject(w http.ResponseWriter, err error) {
+func reject(w http.ResponseWriter, served *adapter.Served, err error) {
 	rejection := quorate.HTTPRejection(err)
+	served.Reject(rejection)
 	for name, value := range rejection.Headers {
 		w.Header().Set(name, value)
 	}
