@@ -8,6 +8,8 @@ dependencies:
   - rust-std-aarch64-apple-darwin=1.94.0
   # For llvm-profdata, in the major version of that compiler's LLVM.
   - llvm-tools=21.1.8
+  # For the static C library; the build machine's own binutils know only x86-64.
+  - binutils_impl_linux-aarch64=2.45.1
   - kubernetes-helm=4.2.0
   - kubernetes-server=1.34.3
   - kubernetes-client=1.34.3

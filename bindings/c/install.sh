@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs a compiled library with its headers, its pkg-config file and its CMake package. It runs in the source tree
-# and in the binary archive, which it also lays out.
+# Installs a compiled library with its headers, pkg-config files, CMake package and suppressions. It runs in the source
+# tree and in the binary archive, which it also lays out.
 set -eu
 
 fail() {
@@ -65,27 +65,50 @@ for link in "$soname" "libquorate.$extension"; do
   ln -sf "$file" "$lib/$link"
   echo "$lib/$link"
 done
-put 644 "$lib/libquorate.a" <"$library.a"
-for path in "$here"/include/quorate.h* "$here"/share/quorate/cmake/*.cmake; do
+
+# The binary archive's static library is finished. Finishing cargo's takes seconds, so the result gets the time of its
+# source, and is not made twice.
+static=$lib/libquorate.a
+if [ ! -f "$here/static-library.sh" ]; then
+  put 644 "$static" <"$library.a"
+elif [ -f "$static" ] && [ -z "$(find "$static" -newer "$library.a")$(find "$library.a" -newer "$static")" ]; then
+  echo "$static"
+elif sh "$here/static-library.sh" "$library.a" "$static.new"; then
+  touch -r "$library.a" "$static.new"
+  mv -f "$static.new" "$static"
+  echo "$static"
+else
+  echo "install.sh: without binutils 2.29 or newer, $static also exports Rust's symbols, such as its sqrt" >&2
+  put 644 "$static" <"$library.a"
+fi
+
+for path in "$here"/include/*.h* "$here"/share/quorate/*.supp "$here"/share/quorate/cmake/*.cmake; do
   put 644 "$root${path#"$here"}" <"$path"
 done
 
-# Only /usr is searched by every system's dynamic loader. For any other prefix, programs record the library's directory.
-rpath=" -Wl,-rpath,\${libdir}"
-[ "$prefix" != /usr ] || rpath=
-put 644 "$lib/pkgconfig/quorate.pc" <<END
+# describe NAME LIBS PRIVATE_LIBS writes a file for pkg-config.
+describe() {
+  put 644 "$lib/pkgconfig/$1.pc" <<END
 prefix=$(printf '%s\n' "$prefix" | sed 's/[ #"'\''\\]/\\&/g')
 exec_prefix=\${prefix}
 libdir=\${exec_prefix}/$libdir
 includedir=\${prefix}/include
 
-Name: quorate
+Name: $1
 Description: Service registry, locks, elections and key-values
 Version: $version
-Libs: -L\${libdir}$rpath -lquorate
-Libs.private: $system_libraries
+Libs: $2
+Libs.private: $3
 Cflags: -I\${includedir}
 END
+}
+
+# Only /usr is searched by every system's dynamic loader. For any other prefix, programs record the library's directory.
+rpath=" -Wl,-rpath,\${libdir}"
+[ "$prefix" != /usr ] || rpath=
+describe quorate "-L\${libdir}$rpath -lquorate" "$system_libraries"
+# pkg-config's --static cannot take the rpath back, and with one, glibc crashes at the start of a -static-pie program.
+describe quorate-static "\${libdir}/libquorate.a $system_libraries" ""
 
 # glibc finds libraries in directories such as /usr/local/lib only through its cache.
 if [ -z "${DESTDIR-}" ]; then

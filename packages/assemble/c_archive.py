@@ -15,21 +15,26 @@ SOURCE = REPOSITORY / "bindings/c"
 
 def assemble(build: Build) -> None:
     for binaries in build.binaries:
-        write_archive(build, f"linux-{binaries.arch}", binaries.c_static)
+        write_archive(build, f"linux-{binaries.arch}", binaries.c_static, binutils(build, binaries.arch))
 
 
-def write_archive(build: Build, platform: str, static_library: Path) -> None:
+def binutils(build: Build, arch: str) -> str:
+    """The prefix of the tools for static-library.sh. Only the builds for an old glibc are cross-compiled, on x86-64."""
+    return f"{arch}-conda-linux-gnu-" if build.glibc and arch != "x86_64" else ""
+
+
+def write_archive(build: Build, platform: str, static_library: Path, tools: str = "") -> None:
     """Writes libquorate-VERSION-PLATFORM.tar.gz. The shared library is beside the static one."""
     with tempfile.TemporaryDirectory() as scratch:
         top = Path(scratch, f"libquorate-{build.version}-{platform}")
         subprocess.run(
             ["sh", SOURCE / "install.sh", static_library.with_suffix("")],
-            env=os.environ | {"PREFIX": "/", "LIBDIR": "lib", "DESTDIR": str(top)},
+            env=os.environ | {"PREFIX": "/", "LIBDIR": "lib", "DESTDIR": str(top), "BINUTILS": tools},
             stdout=subprocess.DEVNULL,
             check=True,
         )
-        pkg_config = top / "lib/pkgconfig/quorate.pc"
-        pkg_config.write_text(pkg_config.read_text().replace("prefix=\n", "prefix=${pcfiledir}/../..\n", 1))
+        for described in (top / "lib/pkgconfig").iterdir():
+            described.write_text(described.read_text().replace("prefix=\n", "prefix=${pcfiledir}/../..\n", 1))
         for path in (SOURCE / "Makefile", SOURCE / "install.sh", SOURCE / "README.md", REPOSITORY / "LICENSE"):
             shutil.copy(path, top)
         notices.write(top, "quorate-c")

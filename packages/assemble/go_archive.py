@@ -1,12 +1,15 @@
 """The Go modules with the C SDK's header and static libraries inside, so that `go build` needs only a C compiler."""
 
+import os
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
 from . import notices
 from .build import REPOSITORY, Build
+from .c_archive import binutils
 from .tarball import write_tarball
 
 SOURCE = REPOSITORY / "bindings/go"
@@ -52,7 +55,8 @@ def write_archive(build: Build, name: str, goos: str, static_libraries: Mapping[
         directives = ""
         for arch, library in static_libraries.items():
             file, condition = f"libquorate_{goos}_{GOARCH[arch]}.a", f"{goos},{GOARCH[arch]}"
-            shutil.copy(library, top / file)
+            command = ["sh", REPOSITORY / "bindings/c/static-library.sh", library, top / file]
+            subprocess.run(command, env=os.environ | {"BINUTILS": binutils(build, arch)}, check=True)
             directives += f"#cgo {condition} CFLAGS: -DQUORATE_BUNDLED\n"
             directives += f"#cgo {condition} LDFLAGS: ${{SRCDIR}}/{file} {SYSTEM_LIBRARIES[goos]}\n"
         platforms = " and ".join(f"{goos}/{GOARCH[arch]}" for arch in static_libraries)

@@ -56,3 +56,16 @@ def readme_block(readme, language, address="127.0.0.1:2379"):
 
 def assert_example_ran(output):
     assert re.fullmatch(r"calling 127\.0\.0\.1:8080\nfencing token \d+\n", output), output
+
+
+def exported(archive):
+    """The global symbols of a static library of any architecture, sorted."""
+    return sorted(re.findall(r"^\t(\S+)$", run("readelf", "--archive-index", archive), re.M))
+
+
+def write_static_library(path):
+    """Writes a small stand-in for cargo's archive, with one function of the API and one other."""
+    source = path.with_name("stand-in.c")
+    source.write_text("void other(void) {} void quorate_version(void) { other(); }")
+    run("cc", "-c", source, "-o", source.with_suffix(".o"))
+    run("ar", "rcs", path, source.with_suffix(".o"))

@@ -5,7 +5,7 @@ import platform
 import subprocess
 
 import pytest
-from native import assert_example_ran, readme_block, run, serving, unpack
+from native import assert_example_ran, exported, readme_block, run, serving, unpack, write_static_library
 
 HOST = platform.machine()
 
@@ -45,10 +45,15 @@ def test_the_unpacked_archive_links_in_place(unpacked, example, shell):
     assert "\ntokio " in (unpacked / "THIRD-PARTY-NOTICES").read_text()
 
 
-def test_a_fully_static_program_links_and_runs(unpacked, example, shell):
+@pytest.mark.parametrize(("option", "package"), [("-static", "--static quorate"), ("-static-pie", "quorate-static")])
+def test_a_fully_static_program_links_and_runs(unpacked, example, shell, option, package):
     script = """export PKG_CONFIG_PATH="$1/lib/pkgconfig"
-        cc -static "$2" $(pkg-config --static --cflags --libs quorate); ./a.out"""
-    assert_example_ran(shell(script, unpacked, example))
+        cc $3 "$2" $(pkg-config --cflags --libs $4); ./a.out"""
+    assert_example_ran(shell(script, unpacked, example, option, package))
+
+
+def test_the_static_library_exports_only_the_api(unpacked, repository):
+    assert exported(unpacked / "lib/libquorate.a") == (repository / "bindings/c/quorate.symbols").read_text().split()
 
 
 def test_a_program_runs_after_make_install(unpacked, example, shell, tmp_path):
@@ -66,8 +71,8 @@ def test_a_program_runs_after_make_install(unpacked, example, shell, tmp_path):
 def test_the_source_tree_installs_the_same_files(repository, unpacked, shell, tmp_path):
     """As under sudo, without cargo: what was compiled before is installed."""
     (tmp_path / "release").mkdir()
-    for extension in ("so", "a"):
-        (tmp_path / f"release/libquorate_c.{extension}").write_text(extension)
+    (tmp_path / "release/libquorate_c.so").write_text("so")
+    write_static_library(tmp_path / "release/libquorate_c.a")
     install = 'make -C "$1" install PREFIX=/usr LIBDIR=/usr/lib DESTDIR="$PWD/staged" CARGO_TARGET_DIR="$PWD"'
     shell(install, repository / "bindings/c")
     staged = tmp_path / "staged/usr"

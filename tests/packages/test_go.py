@@ -4,6 +4,7 @@ import re
 import shutil
 
 import pytest
+from native import exported
 from sdk_user import REPOSITORY, User
 
 README = REPOSITORY / "bindings/go/README.md"
@@ -44,6 +45,12 @@ def test_the_readme_example_builds_offline_from_a_vendor_directory(user, sdk, pa
         user.run("go", "build", timeout=BUILD)
         check(user.run("./example"))
     assert "libquorate" not in user.run("ldd", "example")
+
+
+def test_the_static_libraries_export_only_the_api(sdk):
+    api = (REPOSITORY / "bindings/c/quorate.symbols").read_text().split()
+    libraries = list(sdk.glob("*.a"))
+    assert libraries and all(exported(library) == api for library in libraries)
 
 
 def test_the_http_and_grpc_packages_build(user):

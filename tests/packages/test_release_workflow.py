@@ -6,7 +6,7 @@ import sys
 import zipfile
 
 import pytest
-from native import run, unpack
+from native import exported, run, unpack, write_static_library
 
 pytestmark = pytest.mark.full
 
@@ -15,7 +15,7 @@ WORKFLOWS = [".github/workflows/release.yml", ".github/workflows/ci.yml"]
 
 def test_the_workflow_and_the_c_installer_pass_their_linters(tool, repository):
     run(tool("actionlint"), "-shellcheck", tool("shellcheck"), *WORKFLOWS, cwd=repository)
-    run(tool("shellcheck"), repository / "bindings/c/install.sh")
+    run(tool("shellcheck"), *(repository / "bindings/c").glob("*.sh"))
 
 
 @pytest.mark.parametrize("workflow", WORKFLOWS)
@@ -37,10 +37,8 @@ def test_other_targets_get_packages_of_their_own(
     # The server has to run, to write its man pages.
     top = unpack(artifact("quorate-*-linux-x86_64.tar.gz"), tmp_path / "server")
     version, binaries, out = top.name.split("-")[1], top / "bin", tmp_path / "dist"
-    for library in (
-        "libquorate_c.a",
-        *(f"lib{each}.{extension}" for each in ("_quorate", "quorate_node", "quorate_c", "quorate_jvm")),
-    ):
+    write_static_library(binaries / "libquorate_c.a")
+    for library in (f"lib{each}.{extension}" for each in ("_quorate", "quorate_node", "quorate_c", "quorate_jvm")):
         (binaries / library).write_text(library)
     run(sys.executable, "-m", "packages.assemble.other_target", target, binaries, "--out", out, cwd=repository)
 
@@ -56,5 +54,8 @@ def test_other_targets_get_packages_of_their_own(
     }
     library = unpack(out / f"libquorate-{version}-{name}.tar.gz", tmp_path / "library")
     assert (library / "lib" / soname).read_text() == f"libquorate_c.{extension}"
+    go = unpack(out / f"quorate-go-{version}-{name}.tar.gz", tmp_path / "go")
+    for archive in (library / "lib/libquorate.a", *go.glob("*.a")):
+        assert exported(archive) == ["quorate_version"]
     with zipfile.ZipFile(out / f"quorate-native-{version}-{name}.jar") as jar:
         assert f"io/quorate/native/{name}/libquorate_jvm.{extension}" in jar.namelist()

@@ -42,6 +42,13 @@ fn passes(name: &str) {
     }
 }
 
+/// The same without the sanitizers, which have threads of their own and do not follow a cancellation.
+fn passes_plainly(name: &str) {
+    let server = Server::start().expect("a server starts");
+    let mut command = Command::new(compile(name, Build::Plain));
+    run(command.arg(server.address()), PATIENCE);
+}
+
 #[test]
 fn keys() {
     passes("keys");
@@ -88,6 +95,11 @@ fn discovery() {
 }
 
 #[test]
+fn serving() {
+    passes("serving");
+}
+
+#[test]
 fn policy() {
     for &build in builds() {
         let server = governed_server();
@@ -123,6 +135,35 @@ fn misuse() {
 #[test]
 fn callbacks() {
     passes("callbacks");
+}
+
+#[test]
+fn cancelled() {
+    passes_plainly("cancelled");
+}
+
+#[test]
+fn last_client() {
+    passes_plainly("last_client");
+}
+
+#[test]
+fn no_server() {
+    let mut command = Command::new(compile("no_server", Build::Plain));
+    run(&mut command, PATIENCE);
+}
+
+#[test]
+fn a_plugin_can_be_unloaded() {
+    let source = here("tests/programs/plugin.c");
+    let shared = ["-shared", "-fPIC"];
+    let plugin = build_with("gcc", &source, "plugin", Build::Static, &shared);
+    let host = build_with("gcc", &source, "host", Build::Plain, &["-DHOST", "-ldl"]);
+    let server = Server::start().expect("a server starts");
+    run(
+        Command::new(host).arg(server.address()).arg(plugin),
+        PATIENCE,
+    );
 }
 
 #[test]
@@ -182,7 +223,7 @@ fn exit() {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let program = compile("exit", Build::Plain);
     for how in [
-        "return", "thread", "callback", "waiting", "late", "early", "freed", "sigwait",
+        "return", "thread", "callback", "waiting", "late", "early", "freed", "sigwait", "join",
     ] {
         let name = how.to_owned();
         leave(&program, &server, how, &name);
@@ -252,37 +293,62 @@ fn valgrind() {
         command
             .args(["--quiet", "--error-exitcode=99"])
             .arg(format!("--leak-check={leaks}"))
-            .args(["--show-leak-kinds=definite,indirect", "--fair-sched=yes"])
-            .args(["--errors-for-leak-kinds=definite,indirect"])
-            .arg(concat!(
-                "--suppressions=",
-                env!("CARGO_MANIFEST_DIR"),
-                "/tests/valgrind.supp"
-            ))
+            .args([
+                "--show-leak-kinds=definite,indirect,possible",
+                "--fair-sched=yes",
+            ])
+            .args(["--errors-for-leak-kinds=definite,indirect,possible"])
+            .arg(suppressions("--suppressions", "valgrind"))
             .arg(compile(name, Build::Plain))
             .arg(server.address());
         run(&mut command, PATIENCE * 3);
     }
 }
 
-/// The shared library exports what the header declares, and nothing else.
+/// Its name makes `make verify-valgrind` run it.
+#[test]
+#[ignore = "needs ThreadSanitizer: make verify-valgrind"]
+fn thread_sanitizer_beside_valgrind() {
+    for name in [
+        "keys",
+        "locks",
+        "discovery",
+        "callbacks",
+        "operations",
+        "workers",
+    ] {
+        let server = Server::start().expect("a server starts");
+        let source = here(&format!("tests/programs/{name}.c"));
+        let flags = ["-std=c11", "-fsanitize=thread"];
+        let mut command = Command::new(build_with("gcc", &source, name, Build::Plain, &flags));
+        command.env("TSAN_OPTIONS", suppressions("suppressions", "tsan"));
+        run(command.arg(server.address()), PATIENCE);
+    }
+}
+
+/// The option that names a tool's installed suppressions.
+fn suppressions(option: &str, tool: &str) -> String {
+    format!("{option}={}/share/quorate/{tool}.supp", prefix().display())
+}
+
+/// Both libraries export what the header declares, and nothing else.
 #[test]
 fn symbols() {
-    let library = prefix().join("lib/libquorate.so");
-    let output = Command::new("nm")
-        .args(["-D", "--defined-only"])
-        .arg(&library)
-        .output()
-        .expect("nm comes with gcc");
-    assert!(output.status.success());
-    let text = String::from_utf8(output.stdout).expect("names are text");
-    let mut names: Vec<&str> = text
-        .lines()
-        .filter_map(|line| line.split(' ').nth(2))
-        .collect();
-    names.sort_unstable();
-    let listed: Vec<&str> = include_str!("../quorate.symbols").lines().collect();
-    assert_eq!(names, listed);
+    for (library, table) in [("libquorate.so", "-D"), ("libquorate.a", "-g")] {
+        let path = format!("{}/lib/{library}", prefix().display());
+        let text = output_of("nm", &[table, "--defined-only", &path]).expect("nm comes with gcc");
+        let mut names: Vec<&str> = text
+            .lines()
+            .filter_map(|line| line.split(' ').nth(2))
+            .collect();
+        names.sort_unstable();
+        let listed: Vec<&str> = include_str!("../quorate.symbols").lines().collect();
+        assert!(
+            names == listed,
+            "{library} exports {:?}",
+            &names[..names.len().min(500)]
+        );
+    }
 }
 
 /// Builds an example, with what else it wants.
@@ -383,7 +449,7 @@ fn cpp_warns_of_discarded_guards() {
     }
 }
 
-/// The package for pkg-config leads to the library.
+/// The packages for pkg-config lead to both libraries.
 #[test]
 #[ignore = "needs pkg-config: make test-tools"]
 fn pkg_config() {
@@ -409,9 +475,19 @@ fn pkg_config() {
         format!("-I{prefix}/include -L{prefix}/lib -Wl,-rpath,{prefix}/lib -lquorate")
     );
     assert!(told(&["--static", "--libs", "quorate"]).contains("-lpthread"));
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let program = directory.path().join("keys");
+    let mut link = Command::new("gcc");
+    link.args(["-static-pie", &here("tests/programs/keys.c"), "-o"]);
+    link.arg(&program);
+    link.args(told(&["--cflags", "--libs", "quorate-static"]).split_whitespace());
+    run(&mut link, PATIENCE);
+    let server = Server::start().expect("a server starts");
+    run(Command::new(program).arg(server.address()), PATIENCE);
 }
 
-/// The CMake package leads to both libraries.
+/// The CMake package leads to both libraries, also in a project that searches only for static ones.
 #[test]
 #[ignore = "needs CMake: make test-tools runs it if that is installed"]
 fn cmake() {
@@ -420,6 +496,7 @@ fn cmake() {
     let project = format!(
         "cmake_minimum_required(VERSION 3.16)\n\
          project(found C)\n\
+         set(CMAKE_FIND_LIBRARY_SUFFIXES .a)\n\
          find_package(quorate {version} REQUIRED)\n\
          find_package(quorate 0.1 REQUIRED)\n\
          add_executable(shared {here}/keys.c)\n\

@@ -14,11 +14,13 @@ static quorate_leadership_t *leads;
 static quorate_watch_t *watch;
 static quorate_queue_t *queue;
 
-/* Runs after the library's own end: all is closed, and can be freed. */
+static pthread_t workers[3];
+
+/* Runs after the library's exit handler: the client works, and its handles can be freed. */
 static void late(void) {
-  FAILS(QUORATE_CLOSED, quorate_put(client, TEXT("k"), TEXT("v"), NULL, SOON, NULL, NULL, &error));
+  OK(quorate_put(client, TEXT("k"), TEXT("v"), NULL, SOON, NULL, NULL, &error));
   quorate_client_t *another = NULL;
-  FAILS(QUORATE_CLOSED, quorate_client_open(NULL, &another, &error));
+  OK(quorate_client_open(NULL, &another, &error));
   CHECK(quorate_lock_is_lost(held));
   quorate_lock_free(&held);
   quorate_leadership_free(&leads);
@@ -26,6 +28,19 @@ static void late(void) {
   quorate_watch_free(&watch);
   quorate_client_free(&client);
   quorate_queue_free(&queue);
+}
+
+/* Runs after the library's exit handler, which has asked the workers to stop. */
+static void join(void) {
+  for (int i = 0; i < 3; i++) CHECK(pthread_join(workers[i], NULL) == 0);
+  quorate_lock_t *last = NULL;
+  OK(quorate_lock(client, "last", NULL, SOON, NULL, &last, &error));
+  OK(quorate_lock_put(last, TEXT("k"), TEXT("v"), NULL, SOON, NULL, NULL, &error));
+}
+
+/* Runs after all exit handlers. */
+__attribute__((destructor)) static void destructor(void) {
+  if (client && held) OK(quorate_client_connected(client, SOON, NULL, &error));
 }
 
 /* Runs before the library's own end, on a thread that has lost its thread-local storage. */
@@ -58,12 +73,36 @@ static void *stand_in_line(void *name) {
   return NULL;
 }
 
+static int32_t lead_until_lost(quorate_leadership_t *leadership, void *unused) {
+  (void)unused;
+  bool lost = false;
+  OK(quorate_leadership_wait_lost(leadership, QUORATE_NO_LIMIT, NULL, &lost, &error));
+  CHECK(lost);
+  return QUORATE_LOCK_LOST;
+}
+
+static void *keep_leading(void *unused) {
+  FAILS(QUORATE_CLOSED, quorate_run_as_leader(client, "worker", TEXT("x"), NULL, NULL,
+                                              lead_until_lost, NULL, &error));
+  return unused;
+}
+
+static void *read_events(void *unused) {
+  for (bool ended = false; !ended;) {
+    quorate_event_t *event = next_event(queue);
+    ended = event->kind == QUORATE_EVENT_END;
+    quorate_event_free(&event);
+  }
+  return unused;
+}
+
 int main(int argc, char **argv) {
   CHECK(argc == 4);
   const char *how = argv[2];
   char *name = argv[3];
   if (strcmp(how, "late") == 0) CHECK(atexit(late) == 0);
   if (strcmp(how, "linger") == 0) CHECK(atexit(linger) == 0);
+  if (strcmp(how, "join") == 0) CHECK(atexit(join) == 0);
   client = open_client(argv[1]);
   queue = open_queue();
   if (strcmp(how, "dead") == 0) {
@@ -109,6 +148,12 @@ int main(int argc, char **argv) {
   }
   if (strcmp(how, "waiting") == 0) {
     CHECK(pthread_create(&thread, NULL, stand_in_line, name) == 0);
+  }
+  if (strcmp(how, "join") == 0) {
+    CHECK(pthread_create(&workers[0], NULL, stand_in_line, name) == 0);
+    CHECK(pthread_create(&workers[1], NULL, keep_leading, NULL) == 0);
+    CHECK(pthread_create(&workers[2], NULL, read_events, NULL) == 0);
+    OK(quorate_put(client, TEXT("k"), TEXT("v"), NULL, SOON, NULL, NULL, &error));
   }
   if (strcmp(how, "callback") == 0) {
     for (;;) pause();
