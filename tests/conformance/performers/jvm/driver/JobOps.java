@@ -40,7 +40,7 @@ final class JobOps {
             queue.stop();
           }
         };
-    c.call(queue, "run", options, job(c, work, (WorkQueue.Job) work::accept));
+    c.call(queue, "runWorker", options, job(c, work, (WorkQueue.Job) work::accept));
     return new Fields().set("calls", calls);
   }
 

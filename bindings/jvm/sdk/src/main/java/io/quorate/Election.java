@@ -13,7 +13,7 @@ import org.jspecify.annotations.Nullable;
 /** An election, which has one leader at a time. Candidates win in the order of arrival. */
 public final class Election {
   /**
-   * The work of a leader; see {@link Election#run(String, Job)}.
+   * The work of a leader; see {@link Election#runAsLeader(String, Job)}.
    *
    * @param <E> the checked exception that it throws, if any
    */
@@ -70,26 +70,26 @@ public final class Election {
    * @throws CancelledException after {@link #cancel()} or an interrupt, once the job has ended
    * @throws ClosedException once the client is closed
    */
-  public <E extends Exception> void run(String value, Job<E> job) throws E {
-    run(Bytes.of(value, "value"), job);
+  public <E extends Exception> void runAsLeader(String value, Job<E> job) throws E {
+    runAsLeader(Bytes.of(value, "value"), job);
   }
 
   /**
-   * The asynchronous form of {@link #run(String, Job)}: the job ends when its stage completes, and
-   * has to watch for the loss itself.
+   * The asynchronous form of {@link #runAsLeader(String, Job)}: the job ends when its stage
+   * completes, and has to watch for the loss itself.
    */
-  public CompletableFuture<Void> runAsync(
+  public CompletableFuture<Void> runAsLeaderAsync(
       String value, Function<Leadership, ? extends CompletionStage<?>> job) {
     return loop(() -> Bytes.of(value, "value")).future(job);
   }
 
-  /** Like {@link #run(String, Job)}, with a binary value. */
-  public <E extends Exception> void run(Bytes value, Job<E> job) throws E {
+  /** Like {@link #runAsLeader(String, Job)}, with a binary value. */
+  public <E extends Exception> void runAsLeader(Bytes value, Job<E> job) throws E {
     loop(() -> value).run(Objects.requireNonNull(job, "job")::run);
   }
 
-  /** The asynchronous form of {@link #run(Bytes, Job)}. */
-  public CompletableFuture<Void> runAsync(
+  /** The asynchronous form of {@link #runAsLeader(Bytes, Job)}. */
+  public CompletableFuture<Void> runAsLeaderAsync(
       Bytes value, Function<Leadership, ? extends CompletionStage<?>> job) {
     return loop(() -> value).future(job);
   }
@@ -108,8 +108,8 @@ public final class Election {
   }
 
   /**
-   * Makes every {@code run} of this object throw {@link CancelledException}, also a later one. Its
-   * job first sees a loss. This never waits.
+   * Makes every {@code runAsLeader} of this object throw {@link CancelledException}, also a later
+   * one. Its job first sees a loss. This never waits.
    */
   public void cancel() {
     cancelled.complete(null);

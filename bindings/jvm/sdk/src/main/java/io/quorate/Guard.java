@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  * {@link LockLostException}.
  */
 public abstract sealed class Guard extends Holding
-    permits LockGuard, Leadership, Claim, Participant, Run, ScheduledRun, Partition {
+    permits LockGuard, Leadership, Claim, Participant, Run {
   final String name;
   final Workers workers;
   private final Bytes key;

@@ -4,13 +4,16 @@ import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
 import java.util.concurrent.CompletableFuture;
 
-/** A held lock, semaphore permit or barrier. It belongs to no thread: any thread may unlock it. */
-public final class LockGuard extends Guard {
+/**
+ * A held lock, semaphore permit or barrier, or the guard of a scheduled run or a partition. It
+ * belongs to no thread: any thread may unlock it.
+ */
+public sealed class LockGuard extends Guard permits ScheduledRun, Partition {
   LockGuard(RawClient client, Value value) {
     super(client, value);
   }
 
-  /** The name of the lock, semaphore or barrier. */
+  /** The name of the lock, semaphore, barrier or job. */
   public String name() {
     return name;
   }

@@ -11,12 +11,13 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /** A partition that this worker owns. Its next owner starts when the job has returned. */
-public final class Partition extends Guard {
+public final class Partition extends LockGuard {
   Partition(RawClient client, Value value) {
     super(client, value);
   }
 
   /** The partition's name. In a group with a count, that is its index as text. */
+  @Override
   public String name() {
     return name;
   }

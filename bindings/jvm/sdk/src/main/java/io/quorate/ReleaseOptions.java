@@ -14,7 +14,7 @@ public final class ReleaseOptions {
 
   /**
    * How long the item waits before it is delivered again. By default it does not wait, or under
-   * {@code WorkQueue.run} for its retry delay.
+   * {@code WorkQueue.runWorker} for its retry delay.
    */
   public ReleaseOptions delay(Duration delay) {
     this.delay = Objects.requireNonNull(delay, "delay");

@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
  * it caches settings and leases.
  */
 public final class WorkQueue {
-  /** The work on one item; see {@link WorkQueue#run(Job)}. */
+  /** The work on one item; see {@link WorkQueue#runWorker(Job)}. */
   @FunctionalInterface
   public interface Job {
     /** Returning acknowledges the item; {@code claim} offers fenced writes. */
@@ -123,25 +123,25 @@ public final class WorkQueue {
    * @throws CancelledException after an interrupt, once the items in hand are finished
    * @throws ClosedException once the client is closed
    */
-  public void run(Job job) {
-    run(new WorkerOptions(), job);
+  public void runWorker(Job job) {
+    runWorker(new WorkerOptions(), job);
   }
 
   /**
-   * The asynchronous form of {@link #run(Job)}: a job ends when its stage completes. Cancelling the
-   * future stops the loop, but no job that has started.
+   * The asynchronous form of {@link #runWorker(Job)}: a job ends when its stage completes.
+   * Cancelling the future stops the loop, but no job that has started.
    */
-  public CompletableFuture<Void> runAsync(Function<Claim, ? extends CompletionStage<?>> job) {
-    return runAsync(new WorkerOptions(), job);
+  public CompletableFuture<Void> runWorkerAsync(Function<Claim, ? extends CompletionStage<?>> job) {
+    return runWorkerAsync(new WorkerOptions(), job);
   }
 
-  /** Like {@link #run(Job)}, with options. */
-  public void run(WorkerOptions options, Job job) {
+  /** Like {@link #runWorker(Job)}, with options. */
+  public void runWorker(WorkerOptions options, Job job) {
     loop(options).run(Objects.requireNonNull(job, "job")::run);
   }
 
-  /** The asynchronous form of {@link #run(WorkerOptions, Job)}. */
-  public CompletableFuture<Void> runAsync(
+  /** The asynchronous form of {@link #runWorker(WorkerOptions, Job)}. */
+  public CompletableFuture<Void> runWorkerAsync(
       WorkerOptions options, Function<Claim, ? extends CompletionStage<?>> job) {
     return loop(options).future(job);
   }
@@ -159,8 +159,8 @@ public final class WorkQueue {
   }
 
   /**
-   * Makes every {@code run} of this object return once its items are finished, also a later one.
-   * This never waits.
+   * Makes every {@code runWorker} of this object return once its items are finished, also a later
+   * one. This never waits.
    */
   public void stop() {
     stopped.complete(null);

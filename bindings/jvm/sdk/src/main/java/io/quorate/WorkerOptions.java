@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.Objects;
 import org.jspecify.annotations.Nullable;
 
-/** The options of {@link WorkQueue#run(WorkerOptions, WorkQueue.Job)}. */
+/** The options of {@link WorkQueue#runWorker(WorkerOptions, WorkQueue.Job)}. */
 public final class WorkerOptions {
   @Nullable Long concurrency;
   @Nullable Duration retryDelay;

@@ -39,19 +39,27 @@ private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Un
       }
     }
 
-/** The suspending form of [Election.run]. A loss cancels [job], and so does cancelling this. */
-public suspend fun Election.awaitRun(value: String, job: suspend (Leadership) -> Unit): Unit =
-    awaitRun(Bytes.of(value), job)
-
-/** The suspending form of [Election.run]. A loss cancels [job], and so does cancelling this. */
-public suspend fun Election.awaitRun(value: Bytes, job: suspend (Leadership) -> Unit): Unit =
-    runJobs(loop { value }, job)
+/**
+ * The suspending form of [Election.runAsLeader]. A loss cancels [job], and so does cancelling this.
+ */
+public suspend fun Election.awaitRunAsLeader(
+    value: String,
+    job: suspend (Leadership) -> Unit,
+): Unit = awaitRunAsLeader(Bytes.of(value), job)
 
 /**
- * The suspending form of [WorkQueue.run]. Losing a claim cancels its [job]. Cancelling this cancels
- * all jobs, and returns their items to the queue.
+ * The suspending form of [Election.runAsLeader]. A loss cancels [job], and so does cancelling this.
  */
-public suspend fun WorkQueue.awaitRun(
+public suspend fun Election.awaitRunAsLeader(
+    value: Bytes,
+    job: suspend (Leadership) -> Unit,
+): Unit = runJobs(loop { value }, job)
+
+/**
+ * The suspending form of [WorkQueue.runWorker]. Losing a claim cancels its [job]. Cancelling this
+ * cancels all jobs, and returns their items to the queue.
+ */
+public suspend fun WorkQueue.awaitRunWorker(
     options: WorkerOptions = WorkerOptions(),
     job: suspend (Claim) -> Unit,
 ): Unit = runJobs(loop(options), job)

@@ -76,7 +76,10 @@ class JobsTest {
     Callable<Boolean> healthy = new AtomicBoolean(true)::get;
     WeakReference<Object> check = new WeakReference<>(healthy);
     client.lock(name).limits(new HoldLimits().check(healthy)).acquire().close();
-    client.election(name).limits(new HoldLimits().check(healthy)).run("a", leadership -> {});
+    client
+        .election(name)
+        .limits(new HoldLimits().check(healthy))
+        .runAsLeader("a", leadership -> {});
     healthy = null;
     eventually(
         () -> {
@@ -90,7 +93,7 @@ class JobsTest {
     WorkQueue queue = client.queue(name);
     queue.put("item");
     List<Boolean> interrupted = new CopyOnWriteArrayList<>();
-    queue.run(
+    queue.runWorker(
         new WorkerOptions().retryDelay(Duration.ZERO),
         claim -> {
           interrupted.add(Thread.currentThread().isInterrupted());
@@ -133,7 +136,7 @@ class JobsTest {
           eventually(() -> !caller.isInterrupted() && isJoining(caller));
           claim.put(name + "/done", "yes");
         };
-    assertThrows(CancelledException.class, () -> queue.run(job));
+    assertThrows(CancelledException.class, () -> queue.runWorker(job));
     assertTrue(Thread.interrupted());
     assertEquals(new QueueStatus(1, 0, 0, 0, true), queue.status());
   }
@@ -147,7 +150,7 @@ class JobsTest {
   void anErrorFailsOnlyItsItem() {
     WorkQueue queue = client.queue(name, new QueueOptions().maxDeliveries(1));
     queue.put("item");
-    queue.run(
+    queue.runWorker(
         claim -> {
           queue.stop();
           throw new AssertionError("half of \ud83d");
@@ -169,7 +172,7 @@ class JobsTest {
           client.deleteAsync(leadership.key());
           hang();
         };
-    assertSame(failure, assertThrows(IOException.class, () -> election.run("a", job)));
+    assertSame(failure, assertThrows(IOException.class, () -> election.runAsLeader("a", job)));
     assertEquals(Optional.empty(), election.leader());
   }
 
@@ -182,10 +185,10 @@ class JobsTest {
           election.cancel();
           hangThen(() -> led.set(election.leader().isPresent()));
         };
-    assertThrows(CancelledException.class, () -> election.run("a", job));
+    assertThrows(CancelledException.class, () -> election.runAsLeader("a", job));
     assertTrue(led.get());
     assertEquals(Optional.empty(), election.leader());
-    assertThrows(CancelledException.class, () -> election.run("a", job));
+    assertThrows(CancelledException.class, () -> election.runAsLeader("a", job));
   }
 
   @Test
@@ -196,7 +199,7 @@ class JobsTest {
     var started = new CompletableFuture<Claim>();
     var finished = new CompletableFuture<Void>();
     CompletableFuture<Void> running =
-        queue.runAsync(
+        queue.runWorkerAsync(
             claim -> {
               started.complete(claim);
               return finished;
@@ -212,7 +215,9 @@ class JobsTest {
   void aJobHasTheCallContextOfItsCaller() {
     var lane = new CompletableFuture<Object>();
     try (var scope = CallContext.EMPTY.withLane("blue").attach()) {
-      client.election(name).run("a", leadership -> lane.complete(CallContext.current().lane()));
+      client
+          .election(name)
+          .runAsLeader("a", leadership -> lane.complete(CallContext.current().lane()));
     }
     assertEquals(Optional.of("blue"), lane.join());
   }

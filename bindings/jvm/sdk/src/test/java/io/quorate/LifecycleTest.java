@@ -231,7 +231,7 @@ class LifecycleTest {
             new Thread(() -> System.exit(0)).start();
             Thread.sleep(TTL.toMillis());
           };
-      client.election(args[1]).ttl(TTL).run("a", job);
+      client.election(args[1]).ttl(TTL).runAsLeader("a", job);
     }
   }
 

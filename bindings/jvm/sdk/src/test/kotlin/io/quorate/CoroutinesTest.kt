@@ -122,7 +122,7 @@ class CoroutinesTest {
   @Test
   fun `a loss cancels the job, and the leader campaigns again`(): Unit = runBlocking {
     var terms = 0
-    client.election(name).awaitRun("a") { leadership ->
+    client.election(name).awaitRunAsLeader("a") { leadership ->
       if (++terms == 1) {
         client.deleteAsync(leadership.key())
         awaitCancellation()
