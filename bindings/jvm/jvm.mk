@@ -11,9 +11,10 @@ JVM_MVN := $(MVN) -f $(JVM)/pom.xml
 JVM_TESTS := $(JVM_MVN) -Dmaven.main.skip -Dmaven.resources.skip -Dmdep.skip
 NEED_MAVEN = $(call require,command -v mvn,install JDK 17 or newer and Maven)
 JVM_SOURCES := $(shell find $(JVM) -name target -prune -o \( -name pom.xml -o -path '$(JVM)/*/src/*' -o -path '$(JVM)/testing/*' \) -print)
+JVM_SOURCES += packages/python/quorate_server/supervise.sh
 JVM_GENERATED := $(JVM)/native/target/generated
 
-jvm: $(JVM)/target/built jvm-library ## Build the JVM SDK, the Spring starter and the gRPC module in bindings/jvm
+jvm: $(JVM)/target/built jvm-library ## Build the JVM SDK, the Spring starter, and the gRPC and JUnit modules in bindings/jvm
 
 jvm-library: jvm-native
 ifneq ($(PROFILE),dev)

@@ -21,6 +21,7 @@
 
   <modules>
     <module>native</module>
+    <module>junit</module>
     <module>sdk</module>
     <module>grpc</module>
     <module>spring</module>

@@ -4,81 +4,59 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.quorate.ClientBuilder;
 import io.quorate.QuorateClient;
+import io.quorate.junit.QuorateServer;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
-import java.lang.ProcessBuilder.Redirect;
 import java.net.Proxy;
 import java.net.URI;
 import java.net.URLConnection;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.BooleanSupplier;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import java.util.stream.Stream;
 
-/** A real server on free ports, for the tests of every module. */
+/** A throwaway server that has settled, with the commands that every module's tests need. */
 public final class TestServer implements AutoCloseable {
   /** Generous, because tests may share a slow machine. */
   public static final Duration TIMEOUT = Duration.ofSeconds(60);
 
-  private static final Pattern CLIENT_ADDRESS = Pattern.compile("\"client\":\\s*\\[\\s*\"(.+?)\"");
   private static final AtomicInteger NAMES = new AtomicInteger();
   private static TestServer shared;
 
-  private final Path directory;
-  private final Process process;
-  private final String address;
+  private final QuorateServer server;
 
-  private TestServer(String... flags) throws IOException {
-    directory = Files.createTempDirectory("quorate-test");
-    Path ready = directory.resolve("ready.json");
-    Path log = directory.resolve("server.log");
-    ProcessBuilder serve =
-        command(
-            "serve",
-            "--listen-client=127.0.0.1:0",
-            "--listen-peer=127.0.0.1:0",
-            "--data-dir=" + directory.resolve("data"),
-            "--ready-file=" + ready);
-    serve.command().addAll(List.of(flags));
-    // Without this variable, each start writes 64 MiB of zeros.
-    serve.environment().put("QUORATE_TEST_LOG_SEGMENT_BYTES", "1048576");
-    process = serve.redirectOutput(Redirect.DISCARD).redirectError(log.toFile()).start();
-    Runtime.getRuntime().addShutdownHook(new Thread(this::close));
-    eventually(() -> Files.exists(ready) || !process.isAlive());
-    Matcher client = CLIENT_ADDRESS.matcher(process.isAlive() ? Files.readString(ready) : "");
-    if (!client.find()) {
-      throw new AssertionError("the server did not start:\n" + Files.readString(log));
-    }
-    address = client.group(1);
+  private TestServer(String... flags) {
+    server = QuorateServer.start(flags);
     eventually(this::isSettled);
   }
 
   /** Whether the first slot table and the highest cluster version have been committed. */
   private boolean isSettled() {
-    String metrics;
+    String metrics = get("/metrics");
+    long epoch = numberAfter("\nquorate_registry_table_epoch ", metrics);
+    long version = numberAfter("\nquorate_cluster_version ", metrics);
+    return epoch > 0 && version >= numberAfter("max_cluster_version=\"", metrics);
+  }
+
+  /** The body of a successful GET from the server's HTTP API. */
+  public String get(String path) {
     try {
-      URI uri = URI.create("http://" + address + "/metrics");
+      URI uri = URI.create("http://" + address() + path);
       URLConnection connection = uri.toURL().openConnection(Proxy.NO_PROXY);
       connection.setRequestProperty("Connection", "close");
       connection.setReadTimeout((int) TIMEOUT.toMillis());
       try (InputStream body = connection.getInputStream()) {
-        metrics = new String(body.readAllBytes(), UTF_8);
+        return new String(body.readAllBytes(), UTF_8);
       }
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
-    long epoch = numberAfter("\nquorate_registry_table_epoch ", metrics);
-    long version = numberAfter("\nquorate_cluster_version ", metrics);
-    return epoch > 0 && version >= numberAfter("max_cluster_version=\"", metrics);
   }
 
   /** Zero if absent: release 6ea089f reports no cluster version. */
@@ -90,18 +68,14 @@ public final class TestServer implements AutoCloseable {
   /** The server that all tests of this JVM share; they keep apart by {@link #unique} names. */
   public static synchronized TestServer shared() {
     if (shared == null) {
-      shared = start();
+      shared = start("--traffic-interval=200ms");
     }
     return shared;
   }
 
   /** A server of the test's own, with more flags for {@code quorate serve}. */
   public static TestServer start(String... flags) {
-    try {
-      return new TestServer(flags);
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
+    return new TestServer(flags);
   }
 
   /** A name that no other test uses. */
@@ -122,12 +96,12 @@ public final class TestServer implements AutoCloseable {
 
   /** The server's {@code host:port}. */
   public String address() {
-    return address;
+    return server.endpoint();
   }
 
   /** A builder for a client of this server. */
   public ClientBuilder builder() {
-    return QuorateClient.builder().endpoints(address).requestTimeout(TIMEOUT);
+    return QuorateClient.builder().endpoints(address()).requestTimeout(TIMEOUT);
   }
 
   /** A new client of this server. */
@@ -137,40 +111,31 @@ public final class TestServer implements AutoCloseable {
 
   /** Runs the {@code quorate} command against this server, and returns its standard output. */
   public String cli(String... arguments) {
-    ProcessBuilder builder = command(arguments);
-    builder.environment().put("QUORATE_ENDPOINTS", address);
+    var builder = new ProcessBuilder(QuorateServer.binary().toString());
+    builder.command().addAll(List.of(arguments));
+    builder.environment().keySet().removeIf(name -> name.startsWith("QUORATE_"));
+    builder.environment().put("QUORATE_ENDPOINTS", address());
     try {
-      Path errors = Files.createTempFile(directory, "cli", ".log");
-      Process command = builder.redirectError(errors.toFile()).start();
-      String output = new String(command.getInputStream().readAllBytes(), UTF_8);
-      if (command.onExit().join().exitValue() != 0) {
-        throw new AssertionError(
-            builder.command() + " failed: " + output + Files.readString(errors));
+      Path errors = Files.createTempFile("quorate-cli", ".log");
+      try {
+        Process command = builder.redirectError(errors.toFile()).start();
+        String output = new String(command.getInputStream().readAllBytes(), UTF_8);
+        if (command.onExit().join().exitValue() != 0) {
+          throw new AssertionError(
+              builder.command() + " failed: " + output + Files.readString(errors));
+        }
+        return output;
+      } finally {
+        Files.delete(errors);
       }
-      return output;
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
   }
 
-  private static ProcessBuilder command(String... arguments) {
-    List<String> command = new ArrayList<>(List.of(arguments));
-    command.add(0, System.getProperty("quorate.server"));
-    ProcessBuilder builder = new ProcessBuilder(command);
-    builder.environment().keySet().removeIf(name -> name.startsWith("QUORATE_"));
-    return builder;
-  }
-
   /** Kills the server and deletes its data. */
   @Override
-  public synchronized void close() {
-    process.destroyForcibly().onExit().join();
-    if (Files.exists(directory)) {
-      try (Stream<Path> files = Files.walk(directory)) {
-        files.sorted(Comparator.reverseOrder()).forEach(file -> file.toFile().delete());
-      } catch (IOException e) {
-        throw new UncheckedIOException(e);
-      }
-    }
+  public void close() {
+    server.close();
   }
 }
