@@ -16,6 +16,7 @@ import io.quorate.Admission;
 import io.quorate.CallContext;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
+import io.quorate.Served;
 import io.quorate.Verdict;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.ProviderOptions;
@@ -31,7 +32,7 @@ import org.jspecify.annotations.Nullable;
  * Admits each call by a service's policy, or ends it with {@code PERMISSION_DENIED} or {@code
  * RESOURCE_EXHAUSTED}. Handlers run in the call's {@link CallContext}, so the adapters pass its
  * baggage and trace on. Until the policy has first arrived, calls wait for it on the server's
- * executor.
+ * executor. Each call that is not exempt is reported as served.
  *
  * <pre>{@code
  * serverBuilder.intercept(new AdmissionInterceptor(client, "shop"));
@@ -74,6 +75,7 @@ public final class AdmissionInterceptor implements ServerInterceptor {
   public <Q, R> ServerCall.Listener<Q> interceptCall(
       ServerCall<Q, R> call, Metadata metadata, ServerCallHandler<Q, R> next) {
     String path = "/" + call.getMethodDescriptor().getFullMethodName();
+    Served served = provider.begin(path);
     Provider.Incoming incoming;
     Optional<Admission> admission;
     try {
@@ -84,7 +86,7 @@ public final class AdmissionInterceptor implements ServerInterceptor {
       Keys.set(metadata, incoming.headers());
       admission = incoming.call().map(provider::admit);
     } catch (QuorateException failure) {
-      reject(call, failure);
+      reject(call, failure, served);
       return new ServerCall.Listener<>() {};
     }
 
@@ -93,12 +95,20 @@ public final class AdmissionInterceptor implements ServerInterceptor {
     ServerCall<Q, R> admitted =
         new SimpleForwardingServerCall<>(call) {
           @Override
+          public void sendHeaders(Metadata headers) {
+            served.beginResponse();
+            super.sendHeaders(headers);
+          }
+
+          @Override
           public void close(Status status, Metadata trailers) {
             ended.complete(null);
 
             Metadata sent = trailers;
             int code = status.getCode().value();
-            if (trailers.containsKey(REFUSED) || incoming.mark(code).isPresent()) {
+            boolean marked = trailers.containsKey(REFUSED) || incoming.mark(code).isPresent();
+            served.respond(code, name -> marked && name.equals(Verdict.REFUSED_HEADER)).end();
+            if (marked) {
               // The handler may use its trailers for other calls.
               sent = new Metadata();
               sent.merge(trailers);
@@ -108,20 +118,25 @@ public final class AdmissionInterceptor implements ServerInterceptor {
           }
         };
     Context context = Context.current().withValue(Keys.CALL_CONTEXT, incoming.context());
+    // The listener would hear that the caller has left only after a blocking handler returns.
+    context.addListener(cancelled -> served.end(), Runnable::run);
     try (var scope = incoming.context().attach()) {
       return new Handler<>(
           Contexts.interceptCall(context, admitted, metadata, next),
           incoming.context(),
           ended,
+          served,
           call.getMethodDescriptor().getType().serverSendsOneMessage());
     } catch (RuntimeException | Error failure) {
       ended.complete(null);
+      served.fail();
       throw failure;
     }
   }
 
-  private static void reject(ServerCall<?, ?> call, QuorateException failure) {
+  private static void reject(ServerCall<?, ?> call, QuorateException failure, Served served) {
     Rejection rejection = Rejection.ofGrpc(failure);
+    rejection.report(served);
     Metadata trailers = new Metadata();
     Keys.add(trailers, rejection.headers());
     call.close(
@@ -143,6 +158,7 @@ public final class AdmissionInterceptor implements ServerInterceptor {
   private static final class Handler<Q> extends SimpleForwardingServerCallListener<Q> {
     private final CallContext context;
     private final CompletableFuture<@Nullable Void> ended;
+    private final Served served;
     private final boolean respondsOnce;
     private boolean hasRequest;
 
@@ -150,27 +166,29 @@ public final class AdmissionInterceptor implements ServerInterceptor {
         ServerCall.Listener<Q> listener,
         CallContext context,
         CompletableFuture<@Nullable Void> ended,
+        Served served,
         boolean respondsOnce) {
       super(listener);
       this.context = context;
       this.ended = ended;
+      this.served = served;
       this.respondsOnce = respondsOnce;
     }
 
     @Override
     public void onMessage(Q message) {
-      context.wrap(() -> super.onMessage(message)).run();
+      handle(() -> super.onMessage(message));
     }
 
     @Override
     public void onHalfClose() {
-      context.wrap(super::onHalfClose).run();
+      handle(super::onHalfClose);
       hasRequest = true;
     }
 
     @Override
     public void onReady() {
-      context.wrap(super::onReady).run();
+      handle(super::onReady);
     }
 
     @Override
@@ -188,6 +206,16 @@ public final class AdmissionInterceptor implements ServerInterceptor {
     public void onComplete() {
       ended.complete(null);
       context.wrap(super::onComplete).run();
+    }
+
+    /** After an exception, gRPC ends the call without passing through its interceptors. */
+    private void handle(Runnable event) {
+      try {
+        context.wrap(event).run();
+      } catch (RuntimeException | Error failure) {
+        served.fail();
+        throw failure;
+      }
     }
   }
 }

@@ -39,6 +39,7 @@ import io.quorate.adapter.ProviderOptions;
 import io.quorate.testing.Policies;
 import io.quorate.testing.TestCertificate;
 import io.quorate.testing.TestServer;
+import io.quorate.testing.Traffic;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
@@ -426,6 +427,28 @@ class GrpcTest {
     assertEquals("ok", call(channel));
     client.close();
     assertTrue(failure(channel).getMessage().contains("closed"));
+  }
+
+  @Test
+  void theInterceptorReportsTheCallsOfACallerWithoutTheSdk() throws Exception {
+    AtomicInteger calls = new AtomicInteger();
+    Registration instance =
+        serve(
+            "1",
+            reply -> {
+              switch (calls.getAndIncrement()) {
+                case 0 -> reply.onError(Status.INTERNAL.asException());
+                case 1 -> throw new IllegalStateException("as the test expects");
+                default -> respond(reply, "ok");
+              }
+            });
+    ManagedChannel channel =
+        Grpc.newChannelBuilder(instance.address(), InsecureChannelCredentials.create()).build();
+    cleanups.add(channel::shutdownNow);
+    failure(channel);
+    failure(channel);
+    call(channel);
+    Traffic.awaitSuccessRatio(service, 1.0 / 3);
   }
 
   private Registration serve(String version, Consumer<StreamObserver<String>> handler)

@@ -5,6 +5,8 @@ import io.quorate.Call;
 import io.quorate.CallContext;
 import io.quorate.QuorateClient;
 import io.quorate.RequestReader;
+import io.quorate.Served;
+import io.quorate.Serving;
 import java.security.cert.X509Certificate;
 import java.util.Map;
 import java.util.Optional;
@@ -14,8 +16,8 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What the provider middleware of all frameworks shares: the caller's identity, the lane, and
- * admission. Thread-safe.
+ * What the provider middleware of all frameworks shares: the caller's identity, the lane,
+ * admission, and the report of each request. Thread-safe.
  *
  * @param <R> the framework's type of request
  */
@@ -53,6 +55,15 @@ public final class Provider<R> {
     entry = options.entry;
     trustCallerHeader = options.trustCallerHeader && !entry;
     reader = new RequestReader(client, service);
+  }
+
+  /**
+   * Call it when a request arrives, and end the result with the request. The arrival also prolongs
+   * a {@linkplain Serving#drain drain}.
+   */
+  public Served begin(String path) {
+    Serving.noteCall();
+    return new Served(client, service, !exempt.contains(path));
   }
 
   /**

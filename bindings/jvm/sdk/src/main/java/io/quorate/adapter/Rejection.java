@@ -2,6 +2,7 @@ package io.quorate.adapter;
 
 import io.quorate.QuorateException;
 import io.quorate.ResourceExhaustedException;
+import io.quorate.Served;
 import io.quorate.internal.QuorateKt;
 import io.quorate.internal.RawRejection;
 import java.time.Duration;
@@ -36,6 +37,11 @@ public record Rejection(int status, Map<String, String> headers, String body) {
     return mark == null
         ? Map.of()
         : QuorateKt.rejection("resource_exhausted", "", null, mark, true).getHeaders();
+  }
+
+  /** Reports the request as ended with this response. */
+  public void report(Served served) {
+    served.respond(status, headers::containsKey).end();
   }
 
   private static Rejection of(QuorateException failure, boolean grpc) {
