@@ -13,7 +13,7 @@ import org.springframework.context.SmartLifecycle;
 /**
  * Registers the application while it runs, with its readiness as the status.
  *
- * <p>As a lifecycle of the last phase, it starts after the web server and stops before that
+ * <p>As a lifecycle of the last phase, it starts after the web server and drains before that
  * server's graceful shutdown. Spring Cloud's base class would deregister after the port has closed.
  */
 final class AutoRegistration
@@ -43,7 +43,7 @@ final class AutoRegistration
 
   @Override
   public void stop() {
-    registration.deregister();
+    registration.drain();
     running = false;
   }
 

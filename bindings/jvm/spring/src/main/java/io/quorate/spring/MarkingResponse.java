@@ -2,18 +2,35 @@ package io.quorate.spring;
 
 import static io.quorate.Verdict.REFUSED_HEADER;
 
+import io.quorate.Served;
 import io.quorate.adapter.Provider;
+import jakarta.servlet.ServletOutputStream;
 import jakarta.servlet.http.HttpServletResponse;
 import jakarta.servlet.http.HttpServletResponseWrapper;
 import java.io.IOException;
+import java.io.PrintWriter;
 
-/** Marks a servlet's response that passes a refusal on. */
+/** Marks a servlet's response that passes a refusal on, and notes when its body begins. */
 final class MarkingResponse extends HttpServletResponseWrapper {
   private final Provider.Incoming request;
+  private final Served served;
 
-  MarkingResponse(HttpServletResponse response, Provider.Incoming request) {
+  MarkingResponse(HttpServletResponse response, Provider.Incoming request, Served served) {
     super(response);
     this.request = request;
+    this.served = served;
+  }
+
+  @Override
+  public ServletOutputStream getOutputStream() throws IOException {
+    served.beginResponse();
+    return super.getOutputStream();
+  }
+
+  @Override
+  public PrintWriter getWriter() throws IOException {
+    served.beginResponse();
+    return super.getWriter();
   }
 
   @Override

@@ -4,15 +4,18 @@ import io.quorate.ClientBuilder;
 import io.quorate.QuorateClient;
 import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnExpression;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
 import org.springframework.boot.health.contributor.Health;
 import org.springframework.boot.health.contributor.HealthIndicator;
+import org.springframework.boot.web.servlet.FilterRegistrationBean;
 import org.springframework.cloud.client.CommonsClientAutoConfiguration;
 import org.springframework.cloud.client.ConditionalOnBlockingDiscoveryEnabled;
 import org.springframework.cloud.client.ConditionalOnDiscoveryEnabled;
@@ -26,10 +29,11 @@ import org.springframework.cloud.context.scope.refresh.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.core.Ordered;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 
-/** The client, and the beans of discovery, registration, live configuration and health. */
+/** The client, and the beans of discovery, registration, jobs, live configuration and health. */
 @AutoConfiguration(
     before = {
       CommonsClientAutoConfiguration.class,
@@ -98,6 +102,37 @@ public final class QuorateAutoConfiguration {
         QuorateRegistration registration, ConfigurableApplicationContext context) {
       return new AutoRegistration(registration, context);
     }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.SERVLET)
+  static class ServletDraining {
+    @Bean
+    FilterRegistrationBean<ServletDrain> quorateDrain(QuorateRegistration registration) {
+      var filter = new FilterRegistrationBean<>(new ServletDrain(registration));
+      filter.setOrder(Ordered.HIGHEST_PRECEDENCE);
+      return filter;
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnWebApplication(type = ConditionalOnWebApplication.Type.REACTIVE)
+  static class ReactiveDraining {
+    @Bean
+    ReactiveDrain quorateDrain(QuorateRegistration registration, Environment environment) {
+      return new ReactiveDrain(
+          registration, environment.getProperty("server.http2.enabled", Boolean.class, false));
+    }
+  }
+
+  @Bean
+  static BeanDefinitionRegistryPostProcessor quorateRunOnce() {
+    return RunOnceProcessor::install;
+  }
+
+  @Bean
+  static RunOnceJobs quorateRunOnceJobs(ObjectProvider<QuorateClient> client) {
+    return new RunOnceJobs(client::getObject);
   }
 
   @Bean

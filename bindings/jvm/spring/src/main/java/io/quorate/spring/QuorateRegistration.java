@@ -1,5 +1,7 @@
 package io.quorate.spring;
 
+import static java.util.Objects.requireNonNullElse;
+import static java.util.concurrent.TimeUnit.NANOSECONDS;
 import static java.util.concurrent.TimeUnit.SECONDS;
 
 import io.quorate.ErrorCode;
@@ -9,13 +11,19 @@ import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
 import io.quorate.RegisterOptions;
 import io.quorate.Registration;
+import io.quorate.Serving;
 import java.net.URI;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeoutException;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -28,14 +36,22 @@ public final class QuorateRegistration
     implements org.springframework.cloud.client.serviceregistry.Registration {
   private static final Logger LOG = LoggerFactory.getLogger(QuorateRegistration.class);
 
+  /** As that of the SDK's client. */
+  private static final Duration DEFAULT_REQUEST_TIMEOUT = Duration.ofSeconds(5);
+
   private final QuorateClient client;
   private final QuorateProperties properties;
   private final Environment environment;
   private volatile InstanceStatus status = InstanceStatus.UP;
-  private volatile @Nullable Registration current;
 
-  /** Registers and then updates, in order. Null unless the instance is meant to be registered. */
-  private volatile @Nullable ExecutorService worker;
+  /** Null unless the instance is meant to be registered, or drains. */
+  private volatile @Nullable Listing listing;
+
+  /** {@code updater} sends changes of the status, in order. */
+  private record Listing(
+      Serving serving,
+      CompletableFuture<Optional<Registration>> registered,
+      ExecutorService updater) {}
 
   QuorateRegistration(QuorateClient client, QuorateProperties properties, Environment environment) {
     this.client = client;
@@ -45,7 +61,10 @@ public final class QuorateRegistration
 
   /** The SDK's registration, to change the weight or the metadata; empty until there is one. */
   public Optional<Registration> current() {
-    return Optional.ofNullable(current);
+    return Optional.ofNullable(listing)
+        .map(Listing::registered)
+        .filter(registered -> !registered.isCompletedExceptionally())
+        .flatMap(registered -> registered.getNow(Optional.empty()));
   }
 
   @Override
@@ -97,7 +116,7 @@ public final class QuorateRegistration
 
   /** Throws if the servers reject the instance; continues in the background if none responds. */
   synchronized void register() {
-    if (worker != null) {
+    if (listing != null) {
       return;
     }
     if (getPort() <= 0) {
@@ -106,7 +125,7 @@ public final class QuorateRegistration
           "the application has no web server; set quorate.registration.port to register it");
     }
     // One waiting update is enough, because it sends the status of the time when it runs.
-    ExecutorService executor =
+    ExecutorService updater =
         new ThreadPoolExecutor(
             1,
             1,
@@ -115,27 +134,38 @@ public final class QuorateRegistration
             new ArrayBlockingQueue<>(1),
             new DaemonThreads("quorate-registration"),
             new ThreadPoolExecutor.DiscardPolicy());
-    try {
-      send();
-    } catch (QuorateException failure) {
-      if (!failure.retryable()) {
-        throw failure;
-      }
-      LOG.warn("{} is not registered yet: {}", getServiceId(), failure.getMessage());
-      executor.execute(() -> Retrying.untilDone("register " + getServiceId(), this::send));
-    }
-    worker = executor;
+    InstanceStatus initial = status;
+    var serving = new Serving(client);
+    var registered =
+        serving.registerAsync(getServiceId(), configuredHost() + ":" + getPort(), options(initial));
+    awaitRegistration(registered);
+    listing = new Listing(serving, registered, updater);
+    registered.whenComplete(
+        (instance, failure) -> {
+          if (failure != null) {
+            LOG.error("cannot register {}: {}", getServiceId(), failure.getMessage());
+          } else if (instance.isPresent()) {
+            LOG.info("registered {} at {}", getServiceId(), instance.get().address());
+            if (status != initial) {
+              updater.execute(() -> update(instance.get()));
+            }
+          }
+        });
   }
 
-  synchronized void deregister() {
-    ExecutorService executor = worker;
-    if (executor == null) {
-      return;
-    }
-    worker = null;
-    DaemonThreads.stop(executor);
-    current().ifPresent(Registration::close);
-    current = null;
+  /** Deregisters at once. */
+  void deregister() {
+    end(Serving::leave);
+  }
+
+  /** Deregisters, and returns when the web server may stop. */
+  void drain() {
+    end(Serving::drain);
+  }
+
+  boolean isDraining() {
+    Listing own = listing;
+    return own != null && own.serving.isDraining();
   }
 
   InstanceStatus status() {
@@ -143,27 +173,45 @@ public final class QuorateRegistration
   }
 
   /** Does not wait for a server. */
-  synchronized void setStatus(InstanceStatus status) {
+  void setStatus(InstanceStatus status) {
     this.status = status;
-    ExecutorService executor = worker;
-    if (executor != null) {
-      executor.execute(() -> current().ifPresent(this::update));
+    Listing own = listing;
+    if (own != null) {
+      own.updater.execute(() -> current().ifPresent(this::update));
     }
   }
 
-  private Registration send() {
+  private synchronized void end(Consumer<Serving> leave) {
+    Listing own = listing;
+    if (own != null) {
+      DaemonThreads.stop(own.updater);
+      leave.accept(own.serving);
+      listing = null;
+    }
+  }
+
+  /** The registration goes on after the request timeout. */
+  private void awaitRegistration(CompletableFuture<?> registered) {
+    Duration timeout = requireNonNullElse(properties.requestTimeout(), DEFAULT_REQUEST_TIMEOUT);
+    try {
+      registered.copy().orTimeout(NANOSECONDS.convert(timeout), NANOSECONDS).join();
+    } catch (CompletionException failure) {
+      if (!(failure.getCause() instanceof TimeoutException)) {
+        throw failure.getCause() instanceof QuorateException rejected ? rejected : failure;
+      }
+      LOG.warn("{} is not registered yet; it will be when a server responds", getServiceId());
+    }
+  }
+
+  private RegisterOptions options(InstanceStatus initial) {
     QuorateProperties.Registration instance = properties.registration();
-    RegisterOptions options = new RegisterOptions().status(status).metadata(getMetadata());
+    RegisterOptions options = new RegisterOptions().status(initial).metadata(getMetadata());
     IfSet.value(instance.id(), options::id);
     IfSet.value(instance.weight(), options::weight);
     IfSet.value(instance.version(), options::version);
     IfSet.value(instance.ttl(), options::ttl);
     IfSet.value(properties.zone(), options::zone);
-    Registration registered =
-        client.register(getServiceId(), configuredHost() + ":" + getPort(), options);
-    current = registered;
-    LOG.info("registered {} at {}", getServiceId(), registered.address());
-    return registered;
+    return options;
   }
 
   private void update(Registration registered) {

@@ -7,13 +7,14 @@ import io.quorate.Admission;
 import io.quorate.Call;
 import io.quorate.CallContext;
 import io.quorate.QuorateException;
+import io.quorate.Served;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.Rejection;
 import java.net.InetSocketAddress;
 import java.security.cert.X509Certificate;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
+import org.springframework.http.HttpStatusCode;
 import org.springframework.http.server.reactive.HttpHandler;
 import org.springframework.http.server.reactive.HttpHandlerDecoratorFactory;
 import org.springframework.http.server.reactive.ServerHttpRequest;
@@ -22,8 +23,8 @@ import org.springframework.http.server.reactive.SslInfo;
 import reactor.core.publisher.Mono;
 
 /**
- * Admits the requests of a WebFlux application, and puts their {@link CallContext} into Reactor's.
- * Unlike a {@code WebFilter}, it runs before the tracer reads an outsider's baggage.
+ * Admits and reports the requests of a WebFlux application, and puts their {@link CallContext} into
+ * Reactor's. Unlike a {@code WebFilter}, it runs before the tracer reads an outsider's baggage.
  */
 final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
   private final Provider<ServerHttpRequest> provider;
@@ -50,14 +51,19 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
   private Mono<Void> receive(
       ServerHttpRequest request, ServerHttpResponse response, HttpHandler next) {
     String path = RoutedPath.of(request.getPath().pathWithinApplication().value(), basePath);
-    return orReject(
-        provider.policyKnown(path),
-        Mono.defer(() -> handle(request, path, response, next)),
-        response);
+    Served served = provider.begin(path);
+    Mono<Void> handled = Mono.defer(() -> handle(request, path, response, next, served));
+    return orReject(provider.policyKnown(path), handled, response, served)
+        .doOnError(failure -> ServedFailure.report(served, failure))
+        .doFinally(signal -> served.end());
   }
 
   private Mono<Void> handle(
-      ServerHttpRequest request, String path, ServerHttpResponse response, HttpHandler next) {
+      ServerHttpRequest request,
+      String path,
+      ServerHttpResponse response,
+      HttpHandler next,
+      Served served) {
     Provider.Incoming incoming =
         provider.read(
             request,
@@ -71,42 +77,49 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
             .headers(headers -> HeaderChanges.apply(headers, incoming.headers()))
             .build();
     Mono<Void> handled =
-        Mono.defer(() -> next.handle(rewritten, marking(response, incoming)))
+        Mono.defer(() -> next.handle(rewritten, marking(response, incoming, served)))
             .contextWrite(context -> context.put(CallContext.class, incoming.context()));
-    return incoming.call().map(call -> admit(call, handled, response)).orElse(handled);
+    return incoming.call().map(call -> admit(call, handled, response, served)).orElse(handled);
   }
 
-  /** Marks a response that passes a refusal on. */
+  /** Marks a response that passes a refusal on, and notes it for the report. */
   private static ServerHttpResponse marking(
-      ServerHttpResponse response, Provider.Incoming request) {
+      ServerHttpResponse response, Provider.Incoming request, Served served) {
     response.beforeCommit(
         () -> {
-          Optional.ofNullable(response.getStatusCode())
-              .flatMap(status -> request.mark(status.value()))
+          HttpStatusCode code = response.getStatusCode();
+          int status = code == null ? 200 : code.value();
+          request
+              .mark(status)
               .filter(mark -> response.getHeaders().getFirst(REFUSED_HEADER) == null)
               .ifPresent(mark -> response.getHeaders().set(REFUSED_HEADER, mark));
+          served.respond(status, name -> response.getHeaders().getFirst(name) != null);
           return Mono.empty();
         });
     return response;
   }
 
-  private Mono<Void> admit(Call call, Mono<Void> handled, ServerHttpResponse response) {
+  private Mono<Void> admit(
+      Call call, Mono<Void> handled, ServerHttpResponse response, Served served) {
     CompletableFuture<Admission> admission = provider.admitAsync(call);
-    return orReject(admission, handled, response)
+    return orReject(admission, handled, response, served)
         .doFinally(signal -> admission.thenAccept(Admission::release));
   }
 
   /** Only a failure of {@code check} is a rejection; one of {@code then} is the application's. */
   private static Mono<Void> orReject(
-      CompletableFuture<?> check, Mono<Void> then, ServerHttpResponse response) {
+      CompletableFuture<?> check, Mono<Void> then, ServerHttpResponse response, Served served) {
     return Mono.fromFuture(check)
         .thenReturn(then)
-        .onErrorResume(QuorateException.class, failure -> Mono.just(reject(response, failure)))
+        .onErrorResume(
+            QuorateException.class, failure -> Mono.just(reject(response, failure, served)))
         .flatMap(result -> result);
   }
 
-  private static Mono<Void> reject(ServerHttpResponse response, QuorateException failure) {
+  private static Mono<Void> reject(
+      ServerHttpResponse response, QuorateException failure, Served served) {
     Rejection rejection = Rejection.ofHttp(failure);
+    rejection.report(served);
     response.setRawStatusCode(rejection.status());
     response.getHeaders().setAll(rejection.headers());
     return response.writeWith(

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.quorate.Admission;
 import io.quorate.CallContext;
 import io.quorate.QuorateException;
+import io.quorate.Served;
 import io.quorate.adapter.Provider;
 import io.quorate.adapter.Rejection;
 import jakarta.servlet.AsyncContext;
@@ -27,7 +28,9 @@ import java.util.Map;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
-/** Admits the requests of a servlet application, and runs them in their {@link CallContext}. */
+/**
+ * Admits and reports a servlet application's requests, and runs them in their {@link CallContext}.
+ */
 final class ServletAdmission extends HttpFilter {
   private static final String CONTEXT = CallContext.class.getName();
   private static final String CERTIFICATES = "jakarta.servlet.request.X509Certificate";
@@ -52,6 +55,7 @@ final class ServletAdmission extends HttpFilter {
       return;
     }
     String path = RoutedPath.of(request.getRequestURI(), request.getContextPath());
+    Served served = provider.begin(path);
     Provider.Incoming incoming;
     Optional<Admission> admission;
     try {
@@ -69,29 +73,40 @@ final class ServletAdmission extends HttpFilter {
       admission = incoming.call().map(provider::admit);
     } catch (QuorateException failure) {
       Rejection rejection = Rejection.ofHttp(failure);
+      rejection.report(served);
       response.setStatus(rejection.status());
       rejection.headers().forEach(response::setHeader);
       response.getOutputStream().write(rejection.body().getBytes(UTF_8));
       return;
     }
     request.setAttribute(CONTEXT, incoming.context());
+    var ending = new Ending(admission, served, response);
     try (var scope = incoming.context().attach()) {
-      var marking = new MarkingResponse(response, incoming);
+      var marking = new MarkingResponse(response, incoming, served);
       next.doFilter(new Rewritten(request, incoming.headers(), marking), marking);
+    } catch (IOException | ServletException | RuntimeException | Error failure) {
+      ServedFailure.report(served, failure);
+      throw failure;
     } finally {
-      if (admission.isPresent() && request.isAsyncStarted()) {
-        request.getAsyncContext().addListener(new Release(admission.get()));
+      if (request.isAsyncStarted()) {
+        request.getAsyncContext().addListener(ending);
       } else {
-        admission.ifPresent(Admission::release);
+        ending.end();
       }
     }
   }
 
   /** The container also completes a request after its timeout or error. */
-  private record Release(Admission admission) implements AsyncListener {
+  private record Ending(Optional<Admission> admission, Served served, HttpServletResponse response)
+      implements AsyncListener {
+    void end() {
+      admission.ifPresent(Admission::release);
+      served.respond(response.getStatus(), response::containsHeader).end();
+    }
+
     @Override
     public void onComplete(AsyncEvent event) {
-      admission.release();
+      end();
     }
 
     @Override
@@ -103,7 +118,9 @@ final class ServletAdmission extends HttpFilter {
     public void onTimeout(AsyncEvent event) {}
 
     @Override
-    public void onError(AsyncEvent event) {}
+    public void onError(AsyncEvent event) {
+      ServedFailure.report(served, event.getThrowable());
+    }
   }
 
   /** Shows the application the established caller, and the lane in force. */
