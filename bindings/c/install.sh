@@ -54,9 +54,9 @@ done
 
 # put MODE PATH writes standard input to a new file and renames it, so running programs keep the old library.
 put() {
-  cat >"$2.new"
-  chmod "$1" "$2.new"
-  mv -f "$2.new" "$2"
+  cat >"$2.$$"
+  chmod "$1" "$2.$$"
+  mv -f "$2.$$" "$2"
   echo "$2"
 }
 
@@ -73,9 +73,9 @@ if [ ! -f "$here/static-library.sh" ]; then
   put 644 "$static" <"$library.a"
 elif [ -f "$static" ] && [ -z "$(find "$static" -newer "$library.a")$(find "$library.a" -newer "$static")" ]; then
   echo "$static"
-elif sh "$here/static-library.sh" "$library.a" "$static.new"; then
-  touch -r "$library.a" "$static.new"
-  mv -f "$static.new" "$static"
+elif sh "$here/static-library.sh" "$library.a" "$static.$$"; then
+  touch -r "$library.a" "$static.$$"
+  mv -f "$static.$$" "$static"
   echo "$static"
 else
   echo "install.sh: without binutils 2.29 or newer, $static also exports Rust's symbols, such as its sqrt" >&2

@@ -13,6 +13,7 @@ from .c_archive import binutils
 from .tarball import write_tarball
 
 SOURCE = REPOSITORY / "bindings/go"
+STATIC_LIBRARY = REPOSITORY / "bindings/c/static-library.sh"
 GOARCH = {"x86_64": "amd64", "aarch64": "arm64"}
 #: As in bindings/c/install.sh.
 SYSTEM_LIBRARIES = {
@@ -55,8 +56,8 @@ def write_archive(build: Build, name: str, goos: str, static_libraries: Mapping[
         directives = ""
         for arch, library in static_libraries.items():
             file, condition = f"libquorate_{goos}_{GOARCH[arch]}.a", f"{goos},{GOARCH[arch]}"
-            command = ["sh", REPOSITORY / "bindings/c/static-library.sh", library, top / file]
-            subprocess.run(command, env=os.environ | {"BINUTILS": binutils(build, arch)}, check=True)
+            tools = os.environ | {"BINUTILS": binutils(build, arch)}
+            subprocess.run(["sh", STATIC_LIBRARY, library, top / file], env=tools, check=True)
             directives += f"#cgo {condition} CFLAGS: -DQUORATE_BUNDLED\n"
             directives += f"#cgo {condition} LDFLAGS: ${{SRCDIR}}/{file} {SYSTEM_LIBRARIES[goos]}\n"
         platforms = " and ".join(f"{goos}/{GOARCH[arch]}" for arch in static_libraries)
