@@ -90,6 +90,8 @@ typedef struct quorate_curl_attempt_ {
   quorate_verdict_t verdict;
   /* The ticket of the retry, or 0. */
   uint64_t next;
+  /* Whether the latest request has no response yet. A redirect or a login adds requests. */
+  bool awaits_response;
   /* Whether the policy's time limit ended the attempt. */
   bool has_expired;
   /* The result, if this header ended the transfer. */
@@ -226,9 +228,9 @@ static inline int quorate_curl_on_send_(void *data, char *peer, char *local, int
   quorate_curl_attempt_ *attempt = (quorate_curl_attempt_ *)data;
   const quorate_curl_request_ *request = attempt->request;
   (void)peer, (void)local, (void)peer_port, (void)local_port;
+  char *method = NULL;
+  curl_easy_getinfo(request->easy, CURLINFO_EFFECTIVE_METHOD, &method);
   if (attempt->stage == QUORATE_CURL_CONNECTING_) {
-    char *method = NULL;
-    curl_easy_getinfo(request->easy, CURLINFO_EFFECTIVE_METHOD, &method);
     if (method && strcmp(method, request->method) != 0) {
       curl_msnprintf(request->web->message, sizeof request->web->message,
                      "the method is given as %s, but the easy handle is set up for %s",
@@ -237,11 +239,11 @@ static inline int quorate_curl_on_send_(void *data, char *peer, char *local, int
     } else {
       attempt->stage = QUORATE_CURL_SENT_;
     }
-  } else if (attempt->stage == QUORATE_CURL_SENT_ &&
-             !quorate_attempts_idempotent(request->method)) {
+  } else if (attempt->awaits_response && !quorate_attempts_idempotent(method)) {
     /* libcurl itself repeats any request if a reused connection ends without a response. */
     attempt->stopped = CURLE_GOT_NOTHING;
   }
+  attempt->awaits_response = true;
   return attempt->stopped ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
 }
 
@@ -264,6 +266,10 @@ static inline size_t quorate_curl_on_header_(char *line, size_t one, size_t size
   quorate_curl_attempt_ *attempt = (quorate_curl_attempt_ *)data;
   quorate_curl_request_ *request = attempt->request;
   const quorate_curl_t *web = request->web;
+  /* The head of a proxy's response to CONNECT says nothing about the request. */
+  long status = 0;
+  curl_easy_getinfo(request->easy, CURLINFO_RESPONSE_CODE, &status);
+  if (status >= 200) attempt->awaits_response = false;
   if (size > 9 && curl_strnequal(line, "location:", 9)) {
     /* The added headers follow only a redirect to an absolute path, which stays at the instance. */
     size_t at = 9;
@@ -276,8 +282,6 @@ static inline size_t quorate_curl_on_header_(char *line, size_t one, size_t size
 
   quorate_curl_append_(request, &attempt->head, curl_maprintf("%.*s", (int)size, line));
   if (request->is_out_of_memory) return 0;
-  long status = 0;
-  curl_easy_getinfo(request->easy, CURLINFO_RESPONSE_CODE, &status);
   bool is_last_line = size > 0 && (line[0] == '\r' || line[0] == '\n');
   /* An interim response, or a proxy's response to CONNECT, is not the instance's verdict. */
   if (!is_last_line || (status < 200 && status != 101)) return size;
@@ -324,8 +328,7 @@ static inline CURLcode quorate_curl_transfer_(quorate_curl_attempt_ *attempt) {
   if (attempt->stopped) return attempt->stopped;
   /* libcurl has reconnected for its own repetition. The program must not think that nothing was
    * sent. */
-  if (code == CURLE_COULDNT_CONNECT && attempt->stage == QUORATE_CURL_SENT_)
-    return CURLE_GOT_NOTHING;
+  if (code == CURLE_COULDNT_CONNECT && attempt->awaits_response) return CURLE_GOT_NOTHING;
   /* libcurl takes a connection that ends within the head for a complete response. */
   return !code && attempt->stage != QUORATE_CURL_RESPONDED_ ? CURLE_WEIRD_SERVER_REPLY : code;
 }

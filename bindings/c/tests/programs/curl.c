@@ -138,6 +138,9 @@ static void a_post_that_was_sent_is_not_repeated(void) {
   CHECK(call("POST", "http://single/reused/drop") == CURLE_GOT_NOTHING);
   CHECK(arrivals("/post/drop") == 1 && arrivals("/reused/drop") == 1);
   CHECK(arrivals("/post/misnamed") == 0);
+  curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);
+  CHECK(call("POST", "http://single/forwarded") == CURLE_GOT_NOTHING);
+  CHECK(arrivals("/forwarded/drop") == 1);
 }
 
 static size_t read_once(char *bytes, size_t one, size_t size, void *was_read) {

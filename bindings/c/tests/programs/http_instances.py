@@ -39,6 +39,8 @@ class Instance(BaseHTTPRequestHandler):
             if stays_open:
                 self.rfile.read()
             self.close_connection = True
+        elif name == "forwarded":
+            self.respond(307, "", Location=f"{self.path}/drop")
         elif name in ("here", "away"):
             origin = f"http://127.0.0.1:{self.connection.getsockname()[1]}" if name == "away" else ""
             self.respond(302, "", Location=f"{origin}/moved")
