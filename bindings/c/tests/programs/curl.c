@@ -136,10 +136,10 @@ static void a_post_that_was_sent_is_not_repeated(void) {
   buffer_t first = body;
   CHECK(call("POST", "http://single/") == CURLE_OK && got(strstr(first.text, "[peer=")));
   CHECK(call("POST", "http://single/reused/drop") == CURLE_GOT_NOTHING);
-  CHECK(arrivals("/post/drop") == 1 && arrivals("/reused/drop") == 1);
-  CHECK(arrivals("/post/misnamed") == 0);
   curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);
   CHECK(call("POST", "http://single/forwarded") == CURLE_GOT_NOTHING);
+  CHECK(arrivals("/post/drop") == 1 && arrivals("/reused/drop") == 1);
+  CHECK(arrivals("/post/misnamed") == 0);
   CHECK(arrivals("/forwarded/drop") == 1);
 }
 
