@@ -142,7 +142,8 @@ final class JobLoop<G extends Guard> {
       runner = null;
       first = failure;
     }
-    ended.complete(first);
+    // An exit ends the loop as a stop does.
+    ended.complete(first instanceof ClosedException && OpenClients.isExiting() ? null : first);
   }
 
   @SuppressWarnings("unchecked")

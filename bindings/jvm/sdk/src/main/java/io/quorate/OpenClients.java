@@ -17,6 +17,7 @@ import java.util.stream.Stream;
  */
 final class OpenClients {
   private static final Map<QuorateClient, Boolean> CLOSE_ON_EXIT = new ConcurrentHashMap<>();
+  private static volatile boolean isExiting;
 
   static {
     try {
@@ -32,6 +33,11 @@ final class OpenClients {
     CLOSE_ON_EXIT.put(client, closeOnExit);
   }
 
+  /** Whether the shutdown hook has begun. */
+  static boolean isExiting() {
+    return isExiting;
+  }
+
   static void remove(QuorateClient client) {
     CLOSE_ON_EXIT.remove(client);
   }
@@ -41,6 +47,7 @@ final class OpenClients {
    * halts. The loss interrupts the job of a {@code run}, so waiting for it saves others the TTL.
    */
   private static void exit() {
+    isExiting = true;
     List<RawClient> clients =
         CLOSE_ON_EXIT.entrySet().stream()
             .filter(Map.Entry::getValue)

@@ -231,7 +231,10 @@ class LifecycleTest {
             new Thread(() -> System.exit(0)).start();
             Thread.sleep(TTL.toMillis());
           };
+      Thread main = Thread.currentThread();
+      Runtime.getRuntime().addShutdownHook(new Thread(() -> eventually(() -> !main.isAlive())));
       client.election(args[1]).ttl(TTL).runAsLeader("a", job);
+      System.err.println("the loop has returned");
     }
   }
 
@@ -290,7 +293,8 @@ class LifecycleTest {
 
   @Test
   void anExitInterruptsAJobAndThenReleasesItsGuard() throws Exception {
-    run(Leading.class, "-ea");
+    String log = run(Leading.class, "-ea");
+    assertTrue(log.contains("the loop has returned"), log);
     eventually(() -> client.election(name).leader().isEmpty());
   }
 
