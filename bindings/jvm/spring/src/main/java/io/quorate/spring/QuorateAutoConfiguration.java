@@ -3,8 +3,8 @@ package io.quorate.spring;
 import io.quorate.ClientBuilder;
 import io.quorate.QuorateClient;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
-import org.springframework.beans.factory.support.BeanDefinitionRegistryPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -126,13 +126,17 @@ public final class QuorateAutoConfiguration {
   }
 
   @Bean
-  static BeanDefinitionRegistryPostProcessor quorateRunOnce() {
+  static BeanFactoryPostProcessor quorateRunOnce() {
     return RunOnceProcessor::install;
   }
 
-  @Bean
-  static RunOnceJobs quorateRunOnceJobs(ObjectProvider<QuorateClient> client) {
-    return new RunOnceJobs(client::getObject);
+  @Bean(RunOnceJobs.BEAN)
+  static RunOnceJobs quorateRunOnceJobs(
+      ObjectProvider<QuorateClient> client,
+      ObjectProvider<QuorateProperties> properties,
+      ObjectProvider<Environment> environment) {
+    return new RunOnceJobs(
+        client::getObject, () -> properties.getObject().serviceName(environment.getObject()));
   }
 
   @Bean

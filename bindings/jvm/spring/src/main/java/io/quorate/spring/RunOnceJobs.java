@@ -9,35 +9,43 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.context.SmartLifecycle;
 
-/** Runs the schedules of the {@link RunOnce} methods while the application runs. */
+/**
+ * Runs the schedules of the {@link RunOnce} methods while the application runs.
+ *
+ * <p>A job is added while its bean is created, and that bean may be the one that defines the
+ * client. A lookup by type could need the client then, so none happens before the start.
+ */
 final class RunOnceJobs implements SmartLifecycle {
+  static final String BEAN = "quorateRunOnceJobs";
+
   private static final Logger LOG = LoggerFactory.getLogger(RunOnceJobs.class);
 
-  /** Not the client itself, which may come from a configuration class that has a job. */
   private final Supplier<QuorateClient> client;
-
+  private final Supplier<String> service;
   private final List<Job> jobs = new ArrayList<>();
   private final List<Runner> runners = new ArrayList<>();
   private volatile boolean running;
 
+  /** {@code schedule} gets the name with the service's before it. */
   record Job(
       Object bean,
       String name,
-      Function<QuorateClient, Schedule> schedule,
+      BiFunction<QuorateClient, String, Schedule> schedule,
       Duration initialDelay,
       Runnable method) {}
 
   /** An interrupt of the thread stops the job, and lets a run in progress end. */
   private record Runner(Job job, Thread thread, CompletableFuture<Void> ended) {}
 
-  RunOnceJobs(Supplier<QuorateClient> client) {
+  RunOnceJobs(Supplier<QuorateClient> client, Supplier<String> service) {
     this.client = client;
+    this.service = service;
   }
 
   /** The job starts with the application, or at once for a bean that is created later. */
@@ -66,7 +74,7 @@ final class RunOnceJobs implements SmartLifecycle {
   /** An invalid schedule fails the application's start, before any job has started. */
   @Override
   public synchronized void start() {
-    jobs.forEach(job -> job.schedule.apply(client.get()).validate());
+    jobs.forEach(this::schedule);
     running = true;
     jobs.forEach(this::start);
   }
@@ -87,8 +95,12 @@ final class RunOnceJobs implements SmartLifecycle {
     return running;
   }
 
+  private Schedule schedule(Job job) {
+    return job.schedule.apply(client.get(), service.get() + "/" + job.name).validate();
+  }
+
   private void start(Job job) {
-    Schedule schedule = job.schedule.apply(client.get()).validate();
+    Schedule schedule = schedule(job);
     var ended = new CompletableFuture<Void>();
     var thread = new Thread(() -> run(job, schedule, ended), "quorate-schedule");
     // As with Spring's scheduler, a job keeps an application without a web server alive.

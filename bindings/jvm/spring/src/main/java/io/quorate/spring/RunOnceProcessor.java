@@ -3,7 +3,6 @@ package io.quorate.spring;
 import static java.util.Objects.requireNonNullElse;
 import static org.springframework.core.annotation.AnnotatedElementUtils.findMergedAnnotation;
 import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnotation;
-import static org.springframework.scheduling.config.TaskManagementConfigUtils.SCHEDULED_ANNOTATION_PROCESSOR_BEAN_NAME;
 
 import io.quorate.HoldLimits;
 import io.quorate.QuorateClient;
@@ -13,21 +12,24 @@ import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.Optional;
 import java.util.TimeZone;
-import java.util.function.Function;
+import java.util.function.BiFunction;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.config.BeanDefinition;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.boot.convert.DurationStyle;
 import org.springframework.core.KotlinDetector;
 import org.springframework.core.ReactiveAdapterRegistry;
 import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.core.env.Environment;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
 import org.springframework.scheduling.annotation.Schedules;
+import org.springframework.scheduling.annotation.SchedulingConfiguration;
 import org.springframework.scheduling.config.CronTask;
 import org.springframework.scheduling.config.FixedDelayTask;
 import org.springframework.scheduling.config.IntervalTask;
@@ -39,17 +41,31 @@ import org.springframework.util.StringValueResolver;
 
 /** Spring's processor of {@code @Scheduled}, which gives {@link RunOnce} methods to Quorate. */
 final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
+  private static final Logger LOG = LoggerFactory.getLogger(RunOnceProcessor.class);
+
   private StringValueResolver placeholders = text -> text;
   private BeanFactory beans;
   private volatile RunOnceJobs jobs;
 
-  /** Takes the place of the processor that {@code @EnableScheduling} has defined. */
-  static void install(BeanDefinitionRegistry registry) {
-    if (registry.containsBeanDefinition(SCHEDULED_ANNOTATION_PROCESSOR_BEAN_NAME)) {
-      var definition = new RootBeanDefinition(RunOnceProcessor.class);
-      definition.setRole(BeanDefinition.ROLE_INFRASTRUCTURE);
-      registry.removeBeanDefinition(SCHEDULED_ANNOTATION_PROCESSOR_BEAN_NAME);
-      registry.registerBeanDefinition(SCHEDULED_ANNOTATION_PROCESSOR_BEAN_NAME, definition);
+  /**
+   * Takes the place of the processor that {@code @EnableScheduling} has defined. Its bean has a
+   * different name in each of Spring 6 and 7.
+   */
+  static void install(ConfigurableListableBeanFactory beans) {
+    for (String name :
+        beans.getBeanNamesForType(ScheduledAnnotationBeanPostProcessor.class, true, false)) {
+      if (beans instanceof BeanDefinitionRegistry registry
+          && registry.containsBeanDefinition(name)
+          && SchedulingConfiguration.class
+              .getName()
+              .equals(registry.getBeanDefinition(name).getFactoryBeanName())) {
+        var definition = new RootBeanDefinition(RunOnceProcessor.class);
+        definition.setRole(BeanDefinition.ROLE_INFRASTRUCTURE);
+        registry.removeBeanDefinition(name);
+        registry.registerBeanDefinition(name, definition);
+      } else if (!beans.isTypeMatch(name, RunOnceProcessor.class)) {
+        LOG.warn("the bean {} processes @Scheduled, and ignores any @RunOnce", name);
+      }
     }
   }
 
@@ -108,23 +124,22 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
     if (!(task instanceof CronTask || task instanceof IntervalTask)) {
       throw new IllegalArgumentException("its @Scheduled needs cron, fixedRate or fixedDelay");
     }
-    String service =
-        beans.getBean(QuorateProperties.class).serviceName(beans.getBean(Environment.class));
-    String own = resolve(once.name()).orElse(type.getSimpleName() + "." + method.getName());
-    String name = service + "/" + own + suffix(scheduled, method);
+    String name = resolve(once.name()).orElse(type.getSimpleName() + "." + method.getName());
     Optional<Duration> ttl = duration(once.ttl());
     Optional<HoldLimits> limits = duration(once.maxHold()).map(new HoldLimits()::maxHold);
-    Function<QuorateClient, Schedule> define =
-        client -> {
-          Schedule schedule = schedule(client, name, scheduled, task);
+    BiFunction<QuorateClient, String, Schedule> define =
+        (client, fullName) -> {
+          Schedule schedule = schedule(client, fullName, scheduled, task);
           ttl.ifPresent(schedule::ttl);
           limits.ifPresent(schedule::limits);
           return schedule;
         };
     Duration delay =
         task instanceof IntervalTask periodic ? periodic.getInitialDelayDuration() : Duration.ZERO;
-    jobs = beans.getBean(RunOnceJobs.class);
-    jobs.add(new RunOnceJobs.Job(bean, name, define, delay, task.getRunnable()));
+    jobs = beans.getBean(RunOnceJobs.BEAN, RunOnceJobs.class);
+    jobs.add(
+        new RunOnceJobs.Job(
+            bean, name + suffix(scheduled, method), define, delay, task.getRunnable()));
   }
 
   private Schedule schedule(QuorateClient client, String name, Scheduled scheduled, Task task) {
