@@ -1,10 +1,11 @@
 """The names in Java and in Go of each row of `operations.py`. Kotlin's follow from Java's by a rule."""
 
-from spelling import Lacks, camel
+from spelling import Lacks, camel, each
 
 Names = dict[str, tuple[str | Lacks, str | Lacks]]
 
 DEADLINE = Lacks("The deadline of the call's `context.Context` is its timeout.")
+CANCEL = Lacks("Cancel the context.")
 INITIALISMS = {"id": "ID", "ttl": "TTL", "tls": "TLS", "ca": "CA", "json": "JSON"}
 
 
@@ -15,10 +16,6 @@ def members(row: str, java: str, go: str, names: str) -> Names:
         return "".join(INITIALISMS.get(word, word.capitalize()) for word in name.split("_"))
 
     return {row.format(name): (java.format(camel(name)), go.format(exported(name))) for name in names.split()}
-
-
-def lacking(reason: Lacks, rows: str) -> Names:
-    return dict.fromkeys(rows.split(), (reason, reason))
 
 
 def guard(row: str, java: str, go: str) -> Names:
@@ -34,14 +31,6 @@ def guard(row: str, java: str, go: str) -> Names:
 def timed(row: str, java: str, go_options: str = "HoldOptions") -> Names:
     return {f"{row}.ttl": (f"{java}.ttl", f"{go_options}.TTL"), f"{row}.timeout": (f"{java}.timeout", DEADLINE)}
 
-
-CAMPAIGN_AGAIN = Lacks("Campaign in a loop, and stop the work when the leadership is lost.")
-NO_LIMITS = Lacks("Not offered. A watchdog that closes the client signals the loss, and the guard then expires.")
-NO_DELAYS = Lacks("Not offered yet. The SDK delivers the delayed items of other SDKs.")
-NO_LAST_ERROR = Lacks("Not offered yet.")
-CLAIM_AGAIN = Lacks("Not offered yet. Claim in a loop.")
-OWN_CLOCK = Lacks("Not offered yet. Let a scheduler call `run_once` for each time.")
-NO_PARTITIONS = Lacks("Not offered yet. The SDK's picks with a key do reach a partition's owner.")
 
 CLIENT: Names = {
     "next_event": ("EventStream.next EventStream.next(timeout)", "Stream.Next"),
@@ -65,7 +54,7 @@ CLIENT: Names = {
         "connection_state",
     ),
     "close": ("QuorateClient.close", "Client.Close Client.Shutdown"),
-    "cancel": (Lacks("Interrupt the thread, or cancel the future or the coroutine."), Lacks("Cancel the context.")),
+    "cancel": (Lacks("Interrupt the thread, or cancel the future or the coroutine."), CANCEL),
     "logs": (Lacks("Logs go to the SLF4J loggers below `io.quorate`."), "SetLogger"),
     "close_on_sigterm": ("ClientBuilder.closeOnExit", Lacks("Use `signal.NotifyContext`, and defer `Client.Close`.")),
 }
@@ -131,9 +120,17 @@ LOCKS: Names = {
     **guard("guard", "LockGuard", "Lock"),
     "unlock": ("LockGuard.unlock", "Lock.Unlock"),
     **members("{}", "Election.{}", "Election.{}", "campaign leader observe"),
-    "run_as_leader": (CAMPAIGN_AGAIN, CAMPAIGN_AGAIN),
-    "run_as_leader.cancel": (CAMPAIGN_AGAIN, CAMPAIGN_AGAIN),
-    **dict.fromkeys(("limits", "limits.max_hold", "limits.check"), (NO_LIMITS, NO_LIMITS)),
+    "run_as_leader": ("Election.runAsLeader Election.runAsLeader(value)", "Election.Run"),
+    "run_as_leader.cancel": ("Election.cancel", CANCEL),
+    "limits": (
+        each("LockRequest Election QueueOptions Once Schedule Partitions", ".limits"),
+        each("Lock Hold Queue Schedule Partitions", "Options.Limits"),
+    ),
+    "limits.max_hold": ("HoldLimits.maxHold", Lacks("It is the field `MaxHold` of `HoldLimits`.")),
+    "limits.check": (
+        "HoldLimits.check HoldLimits.check(interval)",
+        Lacks("It is the fields `Healthy` and `Interval` of `HoldLimits`."),
+    ),
     **timed("campaign", "Election"),
     **guard("leadership", "Leadership", "Leadership"),
     "leadership.register": ("Leadership.register", "Leadership.Register"),
@@ -154,16 +151,17 @@ RECIPES: Names = {
         "ttl priority max_deliveries opens_at_size opens_on_item opens_on_release",
     ),
     "enqueue": ("WorkQueue.put", "Queue.Put"),
-    **members("enqueue.{}", "ItemOptions.{}", "ItemOptions.{}", "priority name idempotency_key"),
+    **members("enqueue.{}", "ItemOptions.{}", "ItemOptions.{}", "priority name idempotency_key delay"),
     **members("{}", "WorkQueue.{}", "Queue.{}", "claim dead_letters requeue_dead_letters"),
     "claim.timeout": ("WorkQueue.claim(timeout)", DEADLINE),
-    **members("claim.{}", "Claim.{}", "Item.{}", "value name priority deliveries"),
+    **members("claim.{}", "Claim.{}", "Item.{}", "value name priority deliveries last_error"),
     "ack": ("Claim.ack", "Claim.Ack"),
-    "release_claim": ("Claim.release", "Claim.Release"),
-    **lacking(NO_DELAYS, "enqueue.delay release_claim.delay"),
-    **lacking(NO_LAST_ERROR, "claim.last_error release_claim.error"),
-    **lacking(CLAIM_AGAIN, "run_queue run_queue.concurrency run_queue.stop"),
-    **lacking(CLAIM_AGAIN, "run_queue.retry_delay run_queue.max_retry_delay"),
+    "release_claim": ("Claim.release", "Claim.Release Claim.ReleaseWith"),
+    "release_claim.delay": ("ReleaseOptions.delay", "ReleaseOptions.Delay"),
+    "release_claim.error": ("ReleaseOptions.error", "ReleaseOptions.Err"),
+    "run_queue": ("WorkQueue.runWorker", "Queue.Run"),
+    **members("run_queue.{}", "WorkerOptions.{}", "QueueRunOptions.{}", "concurrency retry_delay max_retry_delay"),
+    "run_queue.stop": ("WorkQueue.stop", CANCEL),
     **members("{}_queue", "WorkQueue.{}", "Queue.{}", "release purge reset"),
     "queue_status": ("WorkQueue.status", "Queue.Status"),
     "dead_letters.limit": ("WorkQueue.deadLetters(limit)", "Queue.DeadLetters"),
@@ -182,13 +180,19 @@ RECIPES: Names = {
     "release_run": ("Run.release", "Run.Release"),
     "run_once": ("Once.run", "Once.Run"),
     **timed("run_once", "Once"),
-    **lacking(OWN_CLOCK, "schedule schedule.zone schedule.grace schedule.overlap schedule.ttl"),
-    **lacking(OWN_CLOCK, "run_schedule run_schedule.scheduled run_schedule.stop"),
-    **lacking(NO_PARTITIONS, "partitions partitions.count partitions.ttl partitions.weight partitions.worker"),
-    **lacking(NO_PARTITIONS, "partitions.grace partitions.handover_timeout partitions.register"),
-    **lacking(NO_PARTITIONS, "run_partitions run_partitions.stop add_partitions remove_partitions partition_of"),
-    **lacking(NO_PARTITIONS, "partition.name partition.index partition.checkpoint partition.save"),
-    **lacking(NO_PARTITIONS, "partition.stopping partition.wait_stopping"),
+    **members("{}", "QuorateClient.{}", "Client.{}", "schedule partitions"),
+    **members("schedule.{}", "Schedule.{}", "ScheduleOptions.{}", "zone grace overlap ttl"),
+    "run_schedule": ("Schedule.run", "Schedule.Run"),
+    "run_schedule.scheduled": ("ScheduledRun.scheduled", "ScheduledRun.Scheduled"),
+    "run_schedule.stop": ("Schedule.stop", CANCEL),
+    **members("partitions.{}", "Partitions.{}", "PartitionsOptions.{}", "count ttl weight worker grace handover_timeout"),
+    "partitions.register": ("Partitions.register", "PartitionsOptions.Service PartitionsOptions.Address PartitionsOptions.Instance"),
+    **members("{}_partitions", "Partitions.{}", "Partitions.{}", "run add remove"),
+    "run_partitions.stop": ("Partitions.stop", CANCEL),
+    "partition_of": ("Partitions.partitionOf", "Partitions.PartitionOf"),
+    **members("partition.{}", "Partition.{}", "Partition.{}", "name index checkpoint save"),
+    "partition.stopping": ("Partition.isStopping", "Partition.IsStopping"),
+    "partition.wait_stopping": ("Partition.waitStopping Partition.waitStopping(timeout)", "Partition.Stopping Partition.StopContext"),
 }
 
 CONFIG: Names = {
@@ -243,6 +247,9 @@ BESIDE = {
         "Pick.finish": "Reports an attempt with its status and trace, for adapters.",
         "CallAttempts.*": "The attempts of one request, for adapters.",
         "RequestReader.*": "Reads an incoming request, for middleware.",
+        "Serving.*": "Registers a server, and drains it before it stops.",
+        "Served.*": "Counts a served request, for middleware.",
+        "Schedule.validate": "Checks a schedule before it runs, for frameworks.",
         "Service.*Host": "The service that a URL's host names, for adapters.",
     },
     "Go": {
@@ -260,6 +267,9 @@ BESIDE = {
         "IsIdempotent": "Whether a request with an HTTP method may run twice, for adapters.",
         "Client.Receive": "Reads an incoming request, for middleware.",
         "*Rejection": "The response for an error of `Admit`, for middleware.",
+        "Client.Serve": "Registers a server, and drains it before it stops.",
+        "ServeOptions.*": "The options of `Client.Serve`.",
+        "Client.ReportServed": "Counts a served request, for middleware.",
         "Error.Timeout": "Makes `os.IsTimeout` and `net/http` recognize a timeout.",
         "Version": "The library version.",
     },

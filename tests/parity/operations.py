@@ -177,7 +177,7 @@ GROUPS: dict[str, list[Row]] = {
         row("certificate_caller", "caller_of_certificate caller_of_certificate_der", IN_ADAPTERS, IN_ADAPTERS, "quorate_certificate_caller"),
         row("lane_of", "baggage::lane", "lane_of", "laneOf", "quorate_baggage_lane"),
         row("with_lane", "baggage::with_lane", "with_lane", "withLane", "quorate_baggage_with_lane"),
-        row("call_context", lacks("It is `adapters::CallContext`, which comes with the adapters."), "call_context current_baggage current_lane", "callContext currentBaggage currentLane", lacks("There are no adapters that would read it; pass the baggage to the pick.")),
+        row("call_context", lacks("It is `adapters::CallContext`, which comes with the adapters."), "call_context current_baggage current_lane", "callContext currentBaggage currentLane", lacks("Pass the baggage to the pick, or to `quorate_curl_t`.", gap="an implicit call context")),
     ],
     "Locks, elections, leases": [
         row("lock", "Client::lock LockRequest::acquire", "Client.lock Lock.acquire", "Client.lock", "quorate_lock"),
@@ -465,8 +465,9 @@ BESIDE: dict[str, dict[str, str]] = {
         "*_abandon": "Frees a guard and leaves it to expire, for bindings with a garbage collector.",
         "quorate_job_set_error": "Gives a job's failure a text. In the other SDKs, the job's error carries it.",
         "quorate_ticket_*": "Picks as numbers, for bindings to other languages.",
-        "quorate_attempts_*": "The attempts of one request, for the adapters of bindings to other languages.",
+        "quorate_attempts_*": "The attempts of one request, for `quorate_curl.h` and the adapters of bindings to other languages.",
         "quorate_client_note_exit_code": "An exit handler in C cannot see the exit code.",
+        "quorate_serving_*": "Registers a server and drains it, as the other SDKs' integrations do.",
         "quorate_provider_*": "Reads, rejects and counts requests, for middleware, which the other SDKs include.",
         **dict.fromkeys(
             ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_outcome", "quorate_grpc_status_outcome", "quorate_baggage_merge", "quorate_service_*_host"),

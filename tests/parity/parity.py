@@ -1,7 +1,8 @@
 """Compares what every language really offers with the one list, `operations.py`.
 
 Fails if a language lacks an operation, an option or an error code, or has one that the list does
-not know. Writes `docs/reference/sdk-operations.md`, or with `--check` fails if that is not up to date.
+not know. Writes `docs/reference/sdk-operations.md` and the README's table of gaps, or with `--check` fails
+if they are not up to date.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+import summary
 from operations import BESIDE, GROUPS, GUARDS, LANGUAGES
 from quorate import _quorate
 from spelling import Lacks
@@ -44,9 +46,7 @@ def differences(language: str, surface: set[str]) -> Iterable[str]:
         if row.name.startswith("guard.") and language in ("Python", "asyncio", "Node.js", "Go"):
             lock = "Lock" if language == "Go" else "LockGuard"
             members = [name.removeprefix(lock) for name in names if name.startswith(lock)]
-            names += [guard + member for guard in GUARDS for member in members]
-            if language != "Go":
-                names += [guard + member for guard in ("ScheduledRun", "Partition") for member in members]
+            names += [guard + member for guard in (*GUARDS, "ScheduledRun", "Partition") for member in members]
         claimed |= set(names)
         for name in names:
             if name not in surface:
@@ -153,12 +153,13 @@ def main() -> int:
         wrong += code_differences(language, codes[language])
     if "Java" in languages:
         wrong += jvm.missing_forms(jvm.java_names(), jvm.kotlin_names())
+    wrong += summary.unproven()
     if not wrong and len(languages) == len(LANGUAGES):
-        text = page(codes)
-        if not arguments.check:
-            PAGE.write_text(text)
-        elif not PAGE.exists() or PAGE.read_text() != text:
-            wrong.append(f"{PAGE.name} is not up to date: run `make docs` and commit it")
+        for path, text in ((PAGE, page(codes)), (summary.README, summary.readme())):
+            if not arguments.check:
+                path.write_text(text)
+            elif not path.exists() or path.read_text() != text:
+                wrong.append(f"{path.name} is not up to date: run `make docs` and commit it")
     for line in wrong:
         print(f"parity: {line}", file=sys.stderr)
     if wrong:

@@ -8,6 +8,8 @@ class Lacks:
     """The reason why a language has no name for an operation."""
 
     reason: str
+    #: The feature that programs must do without, for the README. Empty if the language offers it in another form.
+    gap: str = ""
 
 
 def each(prefixes: str, suffix: str) -> str:

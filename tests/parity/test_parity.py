@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import java_and_go
 import pytest
+import summary
 import tree_sitter_c
 from operations import BESIDE, GROUPS
 from parity import ROWS, code_differences, differences
@@ -71,3 +72,9 @@ def test_names_on_the_list_are_there_once() -> None:
 def test_a_surface_that_cannot_be_read_is_an_error() -> None:
     with pytest.raises(SyntaxError, match="line 2"):
         parse(tree_sitter_c.language(), b"int whole(void);\nint half(\n")
+
+
+def test_the_readme_names_a_feature_that_an_sdk_lacks_and_a_claim_needs_source(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(summary.FEATURES, "telepathy", {"Go": "func Telepathy"})
+    assert "| Python | telepathy |" in summary.readme()
+    assert list(summary.unproven()) == ["Go lacks telepathy: there is no 'func Telepathy'"]
