@@ -62,7 +62,7 @@ FEATURES = {
         "Java": "class QuorateExtension",
         "Go": "package quoratetest",
     },
-    "stubs and outages in tests": {"Python": "stub", "Node.js": "stub"},
+    "a sandbox that redirects clients": {"Python": "sandbox", "Node.js": "sandbox"},
 }
 
 
