@@ -185,14 +185,22 @@ RECIPES: Names = {
     "run_schedule": ("Schedule.run", "Schedule.Run"),
     "run_schedule.scheduled": ("ScheduledRun.scheduled", "ScheduledRun.Scheduled"),
     "run_schedule.stop": ("Schedule.stop", CANCEL),
-    **members("partitions.{}", "Partitions.{}", "PartitionsOptions.{}", "count ttl weight worker grace handover_timeout"),
-    "partitions.register": ("Partitions.register", "PartitionsOptions.Service PartitionsOptions.Address PartitionsOptions.Instance"),
+    **members(
+        "partitions.{}", "Partitions.{}", "PartitionsOptions.{}", "count ttl weight worker grace handover_timeout"
+    ),
+    "partitions.register": (
+        "Partitions.register",
+        "PartitionsOptions.Service PartitionsOptions.Address PartitionsOptions.Instance",
+    ),
     **members("{}_partitions", "Partitions.{}", "Partitions.{}", "run add remove"),
     "run_partitions.stop": ("Partitions.stop", CANCEL),
     "partition_of": ("Partitions.partitionOf", "Partitions.PartitionOf"),
     **members("partition.{}", "Partition.{}", "Partition.{}", "name index checkpoint save"),
     "partition.stopping": ("Partition.isStopping", "Partition.IsStopping"),
-    "partition.wait_stopping": ("Partition.waitStopping Partition.waitStopping(timeout)", "Partition.Stopping Partition.StopContext"),
+    "partition.wait_stopping": (
+        "Partition.waitStopping Partition.waitStopping(timeout)",
+        "Partition.Stopping Partition.StopContext",
+    ),
 }
 
 CONFIG: Names = {

@@ -24,7 +24,7 @@ SOURCES = {
 }
 SUFFIXES = {".py", ".ts", ".java", ".go", ".h", ".rs"}
 
-#: For each feature that is no operation of a client, the SDKs that have it, with a name from their source that shows it.
+#: The features that are no operations of a client. Each SDK that has one names a text of its source that shows it.
 FEATURES = {
     "an HTTP adapter": {
         "Python": "class Adapter",

@@ -15,7 +15,12 @@ from .syntax import field, of_type, parse, walk
 SOURCE = Path(__file__).parents[3] / "bindings/jvm/sdk/src/main"
 OF_EVERY_OBJECT = {"toString", "equals", "hashCode", "compareTo"}
 #: The Kotlin names that do not follow the rule.
-SUSPENDING = {"waitLost": "awaitLost", "waitEvicted": "awaitEvicted", "waitStopping": "awaitStopping", "await": "awaitOpen"}
+SUSPENDING = {
+    "waitLost": "awaitLost",
+    "waitEvicted": "awaitEvicted",
+    "waitStopping": "awaitStopping",
+    "await": "awaitOpen",
+}
 
 
 def surface() -> set[str]:
