@@ -106,7 +106,9 @@ class User:
         with socket.create_server(("127.0.0.1", 0)) as real:
             address = f"127.0.0.1:{real.getsockname()[1]}"
             for each in pages.examples(TESTING_GUIDE):
-                (suite / each.argument).write_text(each.code.replace("127.0.0.1:2379", address))
+                # The examples for Go and Java name no file.
+                if each.argument:
+                    (suite / each.argument).write_text(each.code.replace("127.0.0.1:2379", address))
             yield {
                 "REAL_CLUSTER": address,
                 "QUORATE_ENDPOINTS": address,
