@@ -19,7 +19,7 @@ use crate::driver::call::MAX_ANSWER;
 use crate::driver::channel::Channel;
 use crate::driver::duplex::{Duplex, Event, Inbound, Outbound, inbound};
 use crate::driver::now;
-use crate::engine::config::ConfigValue;
+use crate::engine::config::{ConfigState, ConfigValue};
 use crate::error::{NO_QUORUM, Reach};
 use crate::identity::host_name;
 
@@ -265,7 +265,15 @@ impl<'a> Listener<'a> {
                 ConfigValue::of_document(&one.key, one.value.as_bytes(), version, one.is_secret)
             });
             let values = values.collect();
-            shared.update(|state| state.read_document(cluster, version, values, SystemTime::now()));
+            let read = |state: &mut ConfigState| {
+                state.read_document(cluster, version, values, SystemTime::now());
+            };
+            if event.is_stale {
+                let error = Error::new(ErrorCode::Unavailable, NO_QUORUM);
+                self.subscriber.interrupted_after(read, error);
+            } else {
+                shared.update(read);
+            }
             self.known = Some(Known {
                 index: update.index,
                 since: self

@@ -104,12 +104,18 @@ impl Subscriber {
     }
 
     pub(super) fn interrupted(&self, error: Error) {
+        self.interrupted_after(|_| (), error);
+    }
+
+    /// Makes a change and records the error in one step, so that no reader takes the change for live.
+    pub(super) fn interrupted_after(&self, change: impl FnOnce(&mut ConfigState), error: Error) {
         let operation = self.shared.operation();
         let cause = Error::new(error.code(), format!("{operation}: {error}"));
         let is_outage = matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout);
         // A compaction or a restore overtook the read, and the next one will succeed.
         let is_race = error.code() == ErrorCode::OutOfRange;
         let is_news = self.shared.update(|state| {
+            change(state);
             if is_denial(&error) && !is_tls_failure(&error) {
                 state.set_cached(None);
             }
