@@ -14,7 +14,8 @@ use tokio::task::JoinHandle;
 use crate::server::{Etcd, soon};
 
 const NOW: Option<Duration> = Some(Duration::ZERO);
-const BRIEFLY: Duration = Duration::from_millis(30);
+/// Long enough for the first requests of a wait on a busy machine, because cancelling one can crash etcd 3.5.1.
+const BRIEFLY: Duration = Duration::from_secs(1);
 
 fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> ErrorCode {
     result.unwrap_err().code()
