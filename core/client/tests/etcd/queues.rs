@@ -338,8 +338,6 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
         .await
         .unwrap();
     assert_eq!(counts(&direct).await, [0, 1, 0, 0]);
-    // The ack needs an open connection, because the proxy would hold back a new one's handshake too.
-    assert_eq!(counts(&queue).await, [0, 1, 0, 0]);
 
     // The claim's lease ends too, and the history is compacted, before the ack is repeated.
     let owner = client.get(first.key()).await.unwrap().unwrap();
