@@ -58,9 +58,8 @@ fn releases_reach_the_right_verdict() {
             check(Truth::Down, &[Succeeded], 0.0),
             check(Truth::Crash, &[Succeeded], 0.0),
             check(Truth::Dead, &[Succeeded], 0.0),
-            // These pass where a program's only host is replaced, or the servers lose its past.
-            check(Truth::Faulty, &[Succeeded], 0.005),
-            check(Truth::Slow, &[Succeeded], 0.015),
+            check(Truth::Faulty, &[Succeeded], 0.001),
+            check(Truth::Slow, &[Succeeded], 0.001),
             check(Truth::Good, &[RolledBack], 0.008),
             check(Truth::Good, &[RolledBack, Paused], 0.1),
         ],
