@@ -1,6 +1,7 @@
 //! The documents in the replicated catalog: their names, their limits and their changes.
 //!
-//! The crate is pure. A function reads one version of the catalog, or returns the amendment that makes the next.
+//! The crate does no I/O. A function reads one version of the catalog, or returns the amendment that makes the next.
+//! Only a change of a policy reads the wall clock; other functions are given the time.
 //! `catalog` has the slot table, overrides, persistent instances and the audit log.
 //! `holder`, `pool` and `history` apply the rules of `quorate_share` to documents.
 

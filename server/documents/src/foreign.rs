@@ -1,4 +1,7 @@
 //! Contents from Nacos, which checks none. One that is invalid in its format is stored as a text.
+//!
+//! Such a version records the *lapsed* format, so that readers of values get a refusal instead of losing their keys.
+//! The next valid content restores the format.
 
 use quorate_proto::v1::{ConfigBody, ConfigFormat, ConfigRules, ConfigVersion};
 use serde_json::Value;

@@ -1,5 +1,8 @@
 //! In a slot that this node has just begun to keep, absence means nothing until it has heard what there is: from another
 //! one that knows, or, if there is none, from the clients, once they have had their time and no more are coming.
+//!
+//! A replica that is down may be running with clients of its own, so a starting node waits for those too. A refused
+//! connection does not shorten that wait, because a firewall can refuse as well.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -2,6 +2,9 @@
 //!
 //! A server rejects a token before it handles the request. A unary request is therefore kept, and sent again after a new
 //! login. A stream cannot be kept: its owner reports the rejection to its [`StreamLogin`], and opens another.
+//!
+//! Quorate lets a stream outlast its token. etcd checks the token for each new watch and renewal, so those streams
+//! reconnect there.
 
 use std::future::poll_fn;
 use std::sync::Arc;

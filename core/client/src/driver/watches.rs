@@ -1,4 +1,7 @@
 //! The task behind all watches of a client: one stream, many readers.
+//!
+//! Progress responses advance idle watches. Quorate sends one at each compaction to a stream with the header
+//! `quorate-progress: compaction`. From other servers, the task requests them periodically.
 
 use std::collections::HashMap;
 use std::sync::Arc;

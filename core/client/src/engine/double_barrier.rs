@@ -13,6 +13,10 @@
 //! The round's members are the waiters
 //! that were created at `last` or before, so the round only shrinks, and participants of later rounds can wait under
 //! the same prefix. Any participant that finds no member left deletes `ready`, so no step depends on one process.
+//!
+//! The transaction that starts a round compares up to 100 members' keys, so a member of a larger round may have
+//! withdrawn just before. Whoever finds a younger waiter with another count than the oldest in its round deletes that
+//! key.
 
 use quorate_types::{Error, ErrorCode};
 

@@ -1,6 +1,9 @@
 //! Decides whether the client uses a server, from the installations that respond at its addresses.
 //!
 //! Addresses are reused, so one of them can lead to an unrelated cluster, which would grant locks that are held.
+//!
+//! At its first connection the client takes the installation that most endpoints report. In a tie it prefers one that
+//! accepts its credentials, and then the one whose primary is older.
 
 use std::cmp::Reverse;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! A push also replaces an earlier push that is in release, and deletes documents.
+//!
+//! A document that a push prunes has that push's id until the group fails or the document is published again. A
+//! version whose content comes from elsewhere is marked as *unpushed*, until a push has the same content. So a fresh
+//! checkout finds drift without any state of its own.
 
 use std::collections::{BTreeSet, HashSet};
 

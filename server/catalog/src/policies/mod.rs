@@ -1,5 +1,5 @@
-//! Traffic policies in the catalog. Everything here is pure: it reads one version of the catalog, or returns the
-//! amendment that makes the next.
+//! Traffic policies in the catalog. A function reads one version of the catalog, or returns the amendment that makes
+//! the next. `change` reads the wall clock, for the time of a revision.
 //!
 //! - `file`: the documents of a file; `store`: names, limits and history; `draft`: the policies after some changes;
 //! - `change`: what operators, rollouts and mirrors change; `rollback`: the edit that restores a revision;

@@ -1,4 +1,7 @@
 //! Finds the edge node that is a host's agent, and passes it the probes of that host's checks.
+//!
+//! The leader of a check's slot schedules and counts the probes, so an edge node cannot report on one that it was not
+//! sent.
 
 use std::sync::Arc;
 

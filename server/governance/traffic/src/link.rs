@@ -1,4 +1,7 @@
 //! Numbers the batches for one other node, and leaves out those that would tell it nothing.
+//!
+//! Each batch announces the next pause, and the replica waits two and a half times as long. So a replica notices an
+//! idle link's failure only that late, and after a restart it is incomplete until each session node's next batch.
 
 use quorate_proto::v1::TrafficBatch;
 

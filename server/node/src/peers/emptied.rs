@@ -1,6 +1,9 @@
 //! Recognizes a server that has bootstrapped a new cluster only because it lost its data directory.
 //!
 //! The flags of a first member name no other, so the only evidence is that its old cluster's members keep calling.
+//!
+//! A caller counts if it has a mark of another directory, whatever the cluster id. One that has never had a message
+//! from the member it calls has no mark, and stops nobody.
 
 use std::time::{Duration, Instant};
 

@@ -2,6 +2,9 @@
 //!
 //! The server opens a stream to every such *source*, passes in what arrives, and sends the requests that
 //! [`Import::tick`] returns.
+//!
+//! The importer prefers a source that reaches most of the slot's replicas, since an isolated one loses live
+//! instances. Among equals it keeps the present one, or chooses by rendezvous hashing.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;

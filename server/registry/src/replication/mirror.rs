@@ -4,6 +4,10 @@
 //! become a replica, and subscribers notice nothing. It removes nothing for anybody's silence; the replicas do. Without
 //! a source it stays as it is, and says that it is not complete. On an edge it becomes *stale* instead: complete for
 //! readers that have no other list, and incomplete for those that may know more.
+//!
+//! A mirror hears no heartbeats of edges, and an edge's mirror none at all. So it accepts a removal for a dead owner
+//! node only from a source that it has followed for some time: a replica that was partitioned has such tombstones for
+//! live instances.
 
 use crate::holders::{Charge, Holder, Requester};
 use std::collections::HashMap;

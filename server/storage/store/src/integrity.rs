@@ -2,6 +2,10 @@
 //!
 //! redb stores a checksum for every page, but reads it only during a repair. So [`verify`] has redb check all live
 //! pages before the file is opened. From then on, [`Checksums`] checks every read against what was verified or written.
+//!
+//! One bit of redb's header selects the last commit or the one before, and has no checksum. If it flips, the store
+//! opens at the earlier checkpoint, as after a crash. The start fails if the log no longer reaches back that far, or
+//! if a clean stop has since shrunk the file.
 
 use std::fmt;
 use std::io;

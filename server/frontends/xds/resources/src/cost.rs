@@ -1,4 +1,8 @@
 //! Bounds on the translations that multiply their inputs. Each is checked before the copies are made.
+//!
+//! Documents are never rejected for their cost, because a gateway's cost changes with other teams' policies, and a
+//! service's with its instances. The calls of a service that is too costly fail, because dropping its routes would
+//! bypass the policy.
 
 use prost::Message;
 

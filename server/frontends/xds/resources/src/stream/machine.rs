@@ -2,6 +2,9 @@
 //!
 //! Make before break: secrets, clusters, endpoints, listeners and routes are sent in this order. Clusters are removed,
 //! and endpoints drained, after the client has acknowledged the routes.
+//!
+//! A changed cluster's endpoints are sent again, because Envoy waits for them. A new name is answered without waiting
+//! for the response in flight, because Envoy does not acknowledge a response that finds it without subscriptions.
 
 use quorate_types::Error;
 

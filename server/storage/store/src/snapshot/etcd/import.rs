@@ -1,4 +1,7 @@
 //! Reads a snapshot of etcd, or a copy of its database, as the parts of a native snapshot.
+//!
+//! etcd's buckets decide the keys, leases, users and roles, and the bucket `quorate` adds the rest. The token key is
+//! derived from the salted password hashes, so that members which restore separately agree on it.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{File, TryLockError};
