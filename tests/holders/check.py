@@ -1,4 +1,4 @@
-"""Checks that real programs work one at a time under a guard. docs/internals/testing.md describes the method."""
+"""Checks that real programs work one at a time under a guard. README.md describes the method."""
 
 import argparse
 import itertools

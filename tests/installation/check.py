@@ -1,4 +1,4 @@
-"""Checks whole installations against the model. docs/internals/installation-check.md describes the method."""
+"""Checks whole installations against the model. README.md describes the method."""
 
 import argparse
 import collections

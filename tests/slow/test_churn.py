@@ -1,4 +1,11 @@
-"""Under steady churn, the memory, descriptors and disk of three members become level. It reads Linux's /proc."""
+"""Under steady churn, the memory, descriptors and disk of three members become level. It reads Linux's /proc.
+
+Every round uses new names for instances, keys, locks and other objects. The test fails if a call fails, or if a figure
+grows from the middle third of the run to the last. Memory may grow by 2 MiB, which a leak of 2 KiB a second exceeds.
+
+Bounded logs and caches must fill in the first third, or they look like leaks. The log's tail takes 12 minutes to
+replace, and removed services stay for 10, so a run with CHURN_SECONDS of under 45 minutes can fail for that reason.
+"""
 
 import contextlib
 import os
