@@ -15,7 +15,7 @@ from native import assert_example_ran, assert_serves_console, readme_block, run,
 pytestmark = pytest.mark.full
 
 SDK_CRATES = ["quorate-types", "quorate-proto", "quorate-balance", "quorate-policy", "quorate-timetable"]
-SDK_CRATES += ["quorate-partition", "quorate-yaml", "quorate-yaml", "quorate-tls", "quorate"]
+SDK_CRATES += ["quorate-partition", "quorate-yaml", "quorate-tls", "quorate"]
 
 
 @pytest.fixture(scope="module")
