@@ -18,6 +18,7 @@ import io.quorate.ServiceView;
 import io.quorate.TxnResult;
 import io.quorate.WatchBatch;
 import java.util.Locale;
+import java.util.Optional;
 
 /** Converts the SDK's results to response fields. */
 final class Values {
@@ -116,13 +117,13 @@ final class Values {
         .set("token", leader.token());
   }
 
-  static Fields item(Fields fields, QueueItem item) {
+  static Fields item(Fields fields, QueueItem item, Optional<String> lastError) {
     return fields
         .set("value", item.value())
         .set("name", item.name())
         .set("priority", item.priority())
         .set("deliveries", item.deliveries())
-        .set("last_error", item.lastError());
+        .set("last_error", lastError);
   }
 
   static Fields snapshot(ConfigSnapshot snapshot) {

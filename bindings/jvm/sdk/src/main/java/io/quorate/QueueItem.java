@@ -10,21 +10,13 @@ import java.util.Optional;
  * @param name the name that it was put with
  * @param priority lower numbers come first; 0 in a FIFO queue
  * @param deliveries how often it was claimed
- * @param lastError why its last delivery has failed, if its consumer has said so or died
  */
-public record QueueItem(
-    Bytes value, Optional<String> name, int priority, long deliveries, Optional<String> lastError) {
-  /** An item without a last error. */
-  public QueueItem(Bytes value, Optional<String> name, int priority, long deliveries) {
-    this(value, name, priority, deliveries, Optional.empty());
-  }
-
+public record QueueItem(Bytes value, Optional<String> name, int priority, long deliveries) {
   static QueueItem from(RawItem raw) {
     return new QueueItem(
         new Bytes(raw.getValue()),
         Optional.ofNullable(raw.getName()),
         raw.getPriority(),
-        raw.getDeliveries(),
-        Optional.ofNullable(raw.getLastError()));
+        raw.getDeliveries());
   }
 }

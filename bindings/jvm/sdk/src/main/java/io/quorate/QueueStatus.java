@@ -10,15 +10,8 @@ import io.quorate.internal.Value;
  * @param dead items that were set aside after too many deliveries
  * @param waiting consumers that wait for an item
  * @param open {@code false} until a conditional queue has opened
- * @param delayed items that wait for the end of a delay
  */
-public record QueueStatus(
-    long ready, long claimed, long dead, long waiting, boolean open, long delayed) {
-  /** The counts of a queue without delayed items. */
-  public QueueStatus(long ready, long claimed, long dead, long waiting, boolean open) {
-    this(ready, claimed, dead, waiting, open, 0);
-  }
-
+public record QueueStatus(long ready, long claimed, long dead, long waiting, boolean open) {
   static QueueStatus from(Value value) {
     Value.QueueStatus status = (Value.QueueStatus) value;
     return new QueueStatus(
@@ -26,7 +19,6 @@ public record QueueStatus(
         status.getClaimed(),
         status.getDead(),
         status.getWaiting(),
-        status.getOpened(),
-        status.getDelayed());
+        status.getOpened());
   }
 }

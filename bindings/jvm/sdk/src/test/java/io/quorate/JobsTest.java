@@ -156,7 +156,8 @@ class JobsTest {
           throw new AssertionError("half of \ud83d");
         });
     assertEquals(
-        Optional.of("java.lang.AssertionError: half of ?"), queue.deadLetters().get(0).lastError());
+        Optional.of("java.lang.AssertionError: half of ?"), queue.failedItems().get(0).lastError());
+    assertEquals(queue.deadLetters(), queue.failedItems().stream().map(FailedItem::item).toList());
   }
 
   @Test
