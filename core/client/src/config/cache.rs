@@ -1,4 +1,6 @@
 //! Loads a configuration's cache file, and keeps it up to date.
+//!
+//! Unchanged values are rewritten now and then, to advance the file's time.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -2,6 +2,8 @@
 //!
 //! A cluster was restored or replaced if its id changes, or if a linearizable response has a lower revision than one
 //! that the client had seen before it sent the request. Any other response may come from a member that lags.
+//!
+//! A stream's first response is one of those, so a lower revision there is held until a linearizable read decides.
 
 use quorate_proto::etcdserverpb::ResponseHeader;
 

@@ -1,4 +1,8 @@
 //! Routes one call through a compiled policy: route, lane and split, and the fallbacks from an empty lane or subset.
+//!
+//! A pick checks that the target's pool has an available endpoint. Reports keep that count current, so failover needs
+//! no rebuild. A pool without one still accepts the call when a probe is due, or its breakers could never close. An
+//! empty target's share is divided by a second, independent draw, so other sticky keys stay in place.
 
 use fastrand::Rng;
 use quorate_balance::{PickContext, Pool};

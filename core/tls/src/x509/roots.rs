@@ -1,4 +1,8 @@
 //! Trusted certificates, and the order in which webpki and the fallback see a chain.
+//!
+//! A bad signature or date from webpki is final if there is only one path. webpki returns one error for all paths, so
+//! with two CAs of one name, as during a rotation, the paths with a legacy form still reach the fallback. A wrong
+//! host is final, except for the names of the form `host_name`, which webpki does not compare.
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DistinguishedName};

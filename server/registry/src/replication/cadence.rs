@@ -1,5 +1,8 @@
 //! How often a node checks and compares with each member, so that its total does not grow with the cluster. In
 //! milliseconds.
+//!
+//! A failure or a restart still causes a comparison at once. In a large cluster, digests name only the receiver's
+//! slots, if it reports `reads_sparse_digests`.
 
 use super::ROUND;
 

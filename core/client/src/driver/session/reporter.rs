@@ -1,4 +1,7 @@
 //! Collects traffic reports and the demand for fleet limits, each at its interval, and hands them to the engine.
+//!
+//! Counts are sent at the server's interval, at a random but fixed phase, and at close. Demand is sent at least once
+//! a second. Servers respond to neither, so neither replaces a heartbeat.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -3,6 +3,9 @@
 //! Each listener has a *bucket*, which orders it by a hash of its host. A step stores a *cut* in that order, so every
 //! member chooses the same listeners, a restarted program stays on its side, and a later step only adds some.
 //! A cut moves back only if it was placed while listeners were disconnected.
+//!
+//! A cut also covers listeners that the census has missed. If those take the step over its share by half or more, the
+//! judge places the cut anew, but not below the previous step's.
 
 use std::collections::BTreeSet;
 
