@@ -185,7 +185,7 @@ def main():
         with noting_failure():
             # The operations that were due before the end have time to finish.
             soak.recover()
-        for program in soak.programs.values():
+        for program in reversed(soak.programs.values()):
             program.kill()
         with noting_failure():
             until("all keys are read", lambda: run(*PROGRAM, "auditor", timeout=600), RECOVERY, (AssertionError,))

@@ -52,8 +52,9 @@ def availability(lines):
         attempts, late = len(ticks) * len(programs), sum(wait > PROMPT for wait in waits)
         longest = measure_gaps(load, [(program, event) for program in programs])
         rows.append((load, attempts, late, attempts - len(waits), percent((len(waits) - late) / attempts), longest))
+    work = [line for line in select(lines, "begin", "step", "failed") if start < line.time < over]
     for load, (role, subjects) in GUARDS.items():
-        own = [line for line in select(lines, "begin", "failed") if line.program.startswith(role) and line.time < over]
+        own = [line for line in work if line.program.startswith(role)]
         longest = measure_gaps(load, subjects)
         share = 1 - sum(length for _, length in gaps[load] if length > PROMPT) / (over - start) / len(subjects)
         rows.append((load, len({line.turn for line in own}), "", len(select(own, "failed")), percent(share), longest))
