@@ -311,6 +311,9 @@ async fn many_consumers(etcd: &Etcd) {
 }
 
 /// Runs `call`, whose response is lost after `meanwhile` has ended.
+///
+/// The call needs an open connection, because the handshake of a new one would be held back too. So a client
+/// can lose only one response: after a cut, each of its broken streams may replace the connection at any time.
 async fn losing<T>(proxy: &Proxy, call: impl Future<Output = T>, meanwhile: impl Future) -> T {
     proxy.hold_answers_after(0);
     let lose = async {
@@ -321,23 +324,42 @@ async fn losing<T>(proxy: &Proxy, call: impl Future<Output = T>, meanwhile: impl
     tokio::join!(soon(call), lose).0
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
-async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
-    let etcd = Etcd::start().await;
+/// A client behind a proxy, which has put one item into the queue `jobs`.
+async fn behind_proxy(etcd: &Etcd) -> (Proxy, Client, Queue) {
     let proxy = Proxy::to(&etcd.endpoint()).await.unwrap();
     let address = proxy.address();
-    let proxied = Client::builder().endpoints([address]).build().unwrap();
-    let client = etcd.client();
-    let (queue, direct) = (proxied.queue("jobs"), client.queue("jobs"));
+    let client = Client::builder().endpoints([address]).build().unwrap();
+    let queue = client.queue("jobs");
     queue.put("a").await.unwrap();
+    (proxy, client, queue)
+}
 
-    let first = claim(&queue).await;
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
+async fn a_lost_response_does_not_double_a_put() {
+    let etcd = Etcd::start().await;
+    let (proxy, _proxied, queue) = behind_proxy(&etcd).await;
+    let client = etcd.client();
+    let direct = client.queue("jobs");
+    claim(&direct).await.ack().await.unwrap();
+
     let consumed = async { claim(&direct).await.ack().await.unwrap() };
     Box::pin(losing(&proxy, queue.put("b"), consumed))
         .await
         .unwrap();
-    assert_eq!(counts(&direct).await, [0, 1, 0, 0]);
+    assert_eq!(counts(&direct).await, [0; 4]);
+    let keys = client.range(RangeOptions::prefix("")).await.unwrap();
+    assert_eq!(keys.count, 3, "the settings, and a marker for each client");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd: make test-foreign"]
+async fn a_lost_response_does_not_fail_an_ack() {
+    let etcd = Etcd::start().await;
+    let (proxy, _proxied, queue) = behind_proxy(&etcd).await;
+    let client = etcd.client();
+    let direct = client.queue("jobs");
+    let first = claim(&queue).await;
 
     // The claim's lease ends too, and the history is compacted, before the ack is repeated.
     let owner = client.get(first.key()).await.unwrap().unwrap();
@@ -353,5 +375,5 @@ async fn a_lost_response_neither_doubles_a_put_nor_fails_an_ack() {
     Box::pin(losing(&proxy, first.ack(), acked)).await.unwrap();
     assert_eq!(counts(&direct).await, [0; 4]);
     let keys = client.range(RangeOptions::prefix("")).await.unwrap();
-    assert_eq!(keys.count, 3, "the settings, and a marker for each client");
+    assert_eq!(keys.count, 2, "the settings, and the client's marker");
 }
