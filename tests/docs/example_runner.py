@@ -17,8 +17,8 @@ from sandbox import TIMEOUT, Addresses, Sandbox
 CRATES = {"quorate", "tokio", "futures", "reqwest", "axum"}
 
 
-def run_shell(blocks: list[Example], directory: Path) -> None:
-    with closing(Sandbox(directory, Addresses("\n".join(block.code for block in blocks)))) as sandbox:
+def run_shell(blocks: list[Example], directory: Path, user: dict[str, str] | None = None) -> None:
+    with closing(Sandbox(directory, Addresses("\n".join(block.code for block in blocks)), user)) as sandbox:
         for block in blocks:
             if block.directive == "file":
                 (sandbox.work / block.argument).write_text(sandbox.addresses.localize(block.code))

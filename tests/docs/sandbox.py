@@ -19,6 +19,11 @@ BINARY = Path(servers.QUORATE).resolve()
 #: Seconds that one block may take.
 TIMEOUT = 60
 PORT = re.compile(r"(?:(?:127|10)\.0\.0\.\d+|0\.0\.0\.0|localhost):(\d{4,5})\b")
+DEFAULTS = {
+    "QUORATE_LISTEN_CLIENT": "127.0.0.1:2379",
+    "QUORATE_LISTEN_PEER": "127.0.0.1:2380",
+    "QUORATE_ENDPOINTS": "127.0.0.1:2379",
+}
 
 # Wrappers supply the default addresses. Exported variables would override a configuration file,
 # and etcdctl rejects a variable together with its flag.
@@ -71,37 +76,54 @@ class Addresses:
             reserved.close()
 
 
+def _checkout_environment(directory: Path, addresses: Addresses) -> dict[str, str]:
+    """Makes the checkout's programs and SDKs available below `directory`, and returns the shell's variables."""
+    tools = directory / "bin"
+    tools.mkdir()
+    for name, script, program in [
+        ("quorate", QUORATE, BINARY),
+        ("etcdctl", ETCDCTL, ROOT / ".venv/etcdctl"),
+    ]:
+        (tools / name).write_text(f'{addresses.localize(script)}exec "{program}" "$@"\n')
+        (tools / name).chmod(0o755)
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if not re.match(r"QUORATE_|ETCD|.*_proxy$", name, re.IGNORECASE)
+    }
+    environment["PATH"] = f"{tools}:{Path(sys.executable).parent}:{os.environ['PATH']}"
+    (directory / "node_modules").mkdir()
+    for package in [ROOT / "bindings/node", *ROOT.glob("bindings/node/node_modules/*")]:
+        name = "quorate" if package == ROOT / "bindings/node" else package.name
+        (directory / "node_modules" / name).symlink_to(package)
+    # The package quorate-server, laid out as by `pip install --target`.
+    site = directory / "site"
+    (site / "bin").mkdir(parents=True)
+    (site / "bin/quorate").symlink_to(BINARY)
+    (site / "quorate_server").symlink_to(ROOT / "packages/python/quorate_server")
+    (site / "quorate_server.dist-info").mkdir()
+    environment["PYTHONPATH"] = os.pathsep.join(filter(None, [str(site), os.environ.get("PYTHONPATH")]))
+    return environment
+
+
 class Sandbox:
-    def __init__(self, directory: Path, addresses: Addresses) -> None:
+    def __init__(self, directory: Path, addresses: Addresses, user: dict[str, str] | None = None) -> None:
+        """With `user`, the shell has that environment, and none of the checkout's programs and SDKs."""
         self.directory = directory
         self.addresses = addresses
         self.work = directory / "work"
         self.work.mkdir()
         self.blocks = 0
 
-        tools = directory / "bin"
-        tools.mkdir()
-        for name, script, program in [
-            ("quorate", QUORATE, BINARY),
-            ("etcdctl", ETCDCTL, ROOT / ".venv/etcdctl"),
-        ]:
-            (tools / name).write_text(f'{addresses.localize(script)}exec "{program}" "$@"\n')
-            (tools / name).chmod(0o755)
-        environment = {
-            name: value
-            for name, value in os.environ.items()
-            if not re.match(r"QUORATE_|ETCD|.*_proxy$", name, re.IGNORECASE)
-        }
-        environment |= servers.SMALL_LOG
-        environment["PATH"] = f"{tools}:{Path(sys.executable).parent}:{os.environ['PATH']}"
-        (directory / "node_modules").mkdir()
-        for package in [ROOT / "bindings/node", *ROOT.glob("bindings/node/node_modules/*")]:
-            name = "quorate" if package == ROOT / "bindings/node" else package.name
-            (directory / "node_modules" / name).symlink_to(package)
+        if user is None:
+            environment = _checkout_environment(directory, addresses)
+        else:
+            # A wrapper would not do: activating a virtual environment puts its `quorate` first on the PATH.
+            environment = user | {name: addresses.localize(address) for name, address in DEFAULTS.items()}
         self.shell = subprocess.Popen(
             ["bash"],
             cwd=self.work,
-            env=environment,
+            env=environment | servers.SMALL_LOG,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
