@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page partitions queues) bench page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page partitions queues) bench page-install page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -27,7 +27,8 @@ bench-load bench-aged bench-huge: $(ETCD_DIR)/go-load $(if $(filter file,$(origi
 bench-load: $(filter target/etcd-%,$(ETCD))
 	$(ETCD_DIR)/go-load -quorate $(QUORATE) -etcd $(ETCD) $(LOAD)
 
-# STORE has more arguments for the aged and the huge store, such as -mb 4000. Their files are in target/, because /tmp may be in memory.
+# STORE has more arguments for the aged and the huge store, such as -mb 4000. Their files are in TMPDIR, by default target/, because
+# /tmp may be in memory. The aged store needs ten times its data free, and the huge one three times, plus 2 GB.
 STORE_LOAD = TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(ETCD_DIR)/go-load -quorate $(QUORATE) -turns 1
 bench-aged: $(filter target/etcd-%,$(ETCD))
 	$(STORE_LOAD) -etcd $(ETCD) -only sizes,aged $(STORE)
@@ -84,17 +85,21 @@ bench-partitions: $(if $(filter file,$(origin QUORATE)),server) python
 		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/partitions/run.py $(PARTITIONS)
 
 PAGE_DIR := $(CURDIR)/target/bench-page
-# PAGE has more arguments for the runner, such as --help.
+# PAGE has arguments for the runner: --resume, --only STEP..., --no-measure or --help. They continue the last run, with
+# the packages that it installed. `make -o page-packages bench-page` measures the packages that are already in dist/.
 
-bench-page: page-packages $(PAGE_DIR)/charts/installed $(EMBEDDING_PEERS)/installed $(CALLS_PROXIES) $(ETCD_DIR)/etcd $(ETCD_DIR)/go-load ## Measure the x86-64 packages, and rewrite the tables and charts of docs/benchmarks.md
+bench-page: $(if $(PAGE),,page-install) $(PAGE_DIR)/charts/installed $(EMBEDDING_PEERS)/installed $(BULLMQ)/installed $(CALLS_PROXIES) $(ETCD_DIR)/etcd $(ETCD_DIR)/go-load ## Measure the x86-64 packages, and rewrite the tables and charts of docs/benchmarks.md
 	$(call need,$(IN_OWN_NETWORK) ip link set lo up,install iproute2 and allow unprivileged user namespaces)
+	$(call need,redis-server --version,install Redis)
+	QUORATE_BINARY=$(PAGE_DIR)/packages/bin/quorate QUORATE_NODE_PACKAGE=$(PAGE_DIR)/packages/node_modules/quorate \
+		QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) NODE_PATH=$(CURDIR)/$(NODE)/node_modules:$(EMBEDDING_PEERS)/node_modules:$(BULLMQ)/node_modules \
+		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
+		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/page/run.py $(PAGE)
+
+page-install: page-packages
 	rm -rf $(PAGE_DIR)/packages
 	$(VENV_PYTHON) -m pip install -q --no-index --find-links dist --target $(PAGE_DIR)/packages 'quorate-sdk[server]'
 	$(NPM_INSTALL) --offline --prefix $(PAGE_DIR)/packages ./dist/quorate-[0-9]*.tgz
-	QUORATE_BINARY=$(PAGE_DIR)/packages/bin/quorate QUORATE_NODE_PACKAGE=$(PAGE_DIR)/packages/node_modules/quorate \
-		QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) NODE_PATH=$(CURDIR)/$(NODE)/node_modules:$(EMBEDDING_PEERS)/node_modules \
-		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
-		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/page/run.py $(PAGE)
 
 page-packages: $(VENV)/created
 	$(MAKE) package ARCHES=x86_64 PROFILE_GUIDED=

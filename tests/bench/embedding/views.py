@@ -1,4 +1,7 @@
-"""Prints the cost of following a service, which loses or gains an instance 30 times a second."""
+"""Prints the cost of following a service, which loses or gains an instance 30 times a second.
+
+The service has no policy, and the reader no disk cache. With --beside-etcd, only the comparisons with etcd run.
+"""
 
 import json
 import os
@@ -68,7 +71,9 @@ def compare(language, rows, *sides):
 for language in READERS:
     rows = "CPU per change of 2,000 watched instances, beside etcd", "from a registration to its event, beside etcd"
     compare(language, rows, ("watch", 2000), ("etcd", 2000))
-    compare(language, ["cached discover(), 2,000 instances beside 100"], ("discover", 2000), ("discover", 100))
-    for how, name in ("pick", "picks only"), ("hash", "picks by key"), ("watch", "events only"):
-        compare(language, [f"CPU per change with {name}, 20,000 beside 2,000"], (how, 20000), (how, 2000))
-compare("Node.js", ["shared discover(), 2,000 instances beside 100"], ("shared", 2000), ("shared", 100))
+if "--beside-etcd" not in sys.argv:
+    for language in READERS:
+        compare(language, ["cached discover(), 2,000 instances beside 100"], ("discover", 2000), ("discover", 100))
+        for how, name in ("pick", "picks only"), ("hash", "picks by key"), ("watch", "events only"):
+            compare(language, [f"CPU per change with {name}, 20,000 beside 2,000"], (how, 20000), (how, 2000))
+    compare("Node.js", ["shared discover(), 2,000 instances beside 100"], ("shared", 2000), ("shared", 100))

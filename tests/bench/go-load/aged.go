@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// agedRows is in the order of the run. Only the last two add members.
-var agedRows = []string{"space", "compaction", "list", "put", "restart", "member", "failover"}
+// agedRows is in the order of the run. Only the last three add members.
+var agedRows = []string{"space", "compaction", "list", "put", "restart", "member", "failover", "silence"}
 
 const (
 	agingRounds = 10
@@ -25,7 +25,7 @@ func aged(binary string) []figure {
 	b.step("aging", b.age)
 	steps := map[string]func() []figure{
 		"space": b.space, "compaction": b.compaction, "list": b.listing, "put": b.putting,
-		"restart": b.restarts, "member": b.newMember, "failover": b.failovers,
+		"restart": b.restarts, "member": b.newMember, "failover": b.killedLeaders, "silence": b.silentLeaders,
 	}
 	for _, row := range agedRows {
 		if slices.Contains(strings.Split(*rows, ","), row) {
@@ -44,6 +44,7 @@ func (b *busyCluster) updateEndingSingly(count int, choose chooser) {
 	b.update(min(count, singlePuts), 1, choose)
 }
 
+// age makes one update per four keys in each round, and then compacts. Neither server compacts or defragments by itself.
 func (b *busyCluster) age() []figure {
 	wall, cpu := b.members.measure(func() {
 		b.data.fill(b.clients)
@@ -57,6 +58,7 @@ func (b *busyCluster) age() []figure {
 	return []figure{{"keys", float64(b.data.keys)}, {"data, MB", b.data.bytes() / 1e6}, {"time, s", wall}, {"CPU, s", cpu}}
 }
 
+// space is per byte of live keys and values. The part `sizes` measures the same on fresh, idle stores.
 func (b *busyCluster) space() []figure {
 	awaitDurable()
 	return b.members[0].spacePerByte("", b.data)
@@ -87,6 +89,8 @@ func (b *busyCluster) randomUpdates() []figure {
 	return nil
 }
 
+// compaction follows as many random updates as there are keys. Its cost includes the next checkpoint.
+// The device's counter includes other programs' writes.
 func (b *busyCluster) compaction() []figure {
 	var seconds float64
 	net, traffic := b.netCost(func() {
@@ -103,6 +107,7 @@ func (b *busyCluster) compaction() []figure {
 	}
 }
 
+// listing returns the mean cost of reading all keys, without that of the background traffic.
 func (b *busyCluster) listing() []figure {
 	const lists = 3
 	net, traffic := b.netCost(func() {
@@ -124,6 +129,7 @@ func (b *busyCluster) putting() []figure {
 	return []figure{{"CPU with one caller, µs", perPut(1, max(1, *puts/10))}, {"CPU with 64 callers, µs", perPut(callers, *puts)}}
 }
 
+// restarts returns the median of three with the page cache, and one with the member's files evicted from it.
 func (b *busyCluster) restarts() []figure {
 	return []figure{
 		{"warm, s", median([]float64{b.restart(false), b.restart(false), b.restart(false)})},

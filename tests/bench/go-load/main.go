@@ -27,7 +27,7 @@ var (
 	megabytes     = flag.Int("mb", 400, "aged: live keys and values, in MB; sizes writes a tenth of it per value size, at most 40")
 	rows          = flag.String("rows", strings.Join(agedRows, ","), "aged: the measurements to take")
 	puts          = flag.Int("puts", 50_000, "aged: puts of 64 callers; one caller makes a tenth of them")
-	kills         = flag.Int("kills", 5, "aged: kills of the leader; the table has their median")
+	kills         = flag.Int("kills", 5, "aged: failures of the leader in each of failover and silence; the table has their median")
 	hugeMegabytes = flag.Int("huge-mb", 16_000, "huge: live keys and values, in MB")
 	hugeKeys      = flag.Int("huge-keys", 10_000_000, "huge: keys")
 	rate          = flag.Int("rate", 100, "aged and huge: background writes per second")

@@ -7,6 +7,8 @@ CONTENDERS = {
     "python": "Quorate: Python, aiohttp",
     "node": "Quorate: Node.js, fetch",
     "python-policy": "Quorate: Python, `try_timeout: 1s`",
+    "python-hedge": "Quorate: Python, `hedge: true`",
+    "node-hedge": "Quorate: Node.js, `hedge: true`",
     "haproxy": "HAProxy",
     "nginx": "nginx, `least_conn`",
     "nginx-least-time": "nginx, `least_time`",
@@ -20,7 +22,8 @@ OPERATIONS = {
     "put, one caller": "put, one caller",
 }
 AGED = {
-    "failover: until the next write, s": ("from the leader's death to the next write", " s"),
+    "failover: until the next write, s": ("failover: the leader is killed, and its host stays up", " s"),
+    "silence: until the next write, s": ("failover: the leader goes silent", " s"),
     "restart: warm, s": ("from `kill -9` until the member serves", " s"),
     "restart: cold, s": ("the same without the page cache", " s"),
     "member: until it has everything, s": ("until a new member has everything", " s"),
@@ -29,7 +32,48 @@ AGED = {
     "list: CPU in pages of 10,000, s": ("CPU to list all keys", " s"),
     "space: disk per byte of data": ("disk per byte of data", ""),
 }
-LANGUAGES = "Python", "Node.js"
+#: The label for each row of partitions/run.py, by the start of its name.
+PARTITIONS = {
+    "unowned in an orderly handover": "unowned in an orderly handover, of 16 partitions",
+    "unowned after `kill -9`": "unowned after `kill -9`, with a TTL of 10 s",
+    "1,000 partitions on 10 workers": "an 11th worker joins, with 1,000 partitions",
+    "the same with 10,000 partitions": "the same with 10,000",
+}
+LANGUAGES = {"python": "Python", "node": "Node.js"}
+PEERS = "HAProxy", "nginx", "Envoy", "BullMQ", "Redis"
+EVENT = "from a registration to its event, beside etcd"
+CHANGE = "CPU per change of 2,000 watched instances, beside etcd"
+
+#: The README's rows: a label with the condition, the figure's name, its unit, and the peer unless that is etcd.
+HEADLINE = [
+    ("a new instance reaches a Python consumer (one member, 2,000 instances)", f"{EVENT}: Python", " ms"),
+    ("a released lock reaches its waiter (one member, Python)", "lock handover after a release: Python", " ms"),
+    (
+        "writes resume after the leader is killed (three members, its host stays up)",
+        "aged store, failover: until the next write, s",
+        " s",
+    ),
+    (
+        "writes resume after the leader goes silent (three members, as when its host dies)",
+        "aged store, silence: until the next write, s",
+        " s",
+    ),
+    ("puts per second (three members, 64 callers, 256 bytes)", "put, three members: operations/s", ""),
+    ("server CPU for each of those puts (sum of the members)", "put, three members: CPU, µs", " µs"),
+]
+#: The README's last row is one on which Quorate loses. Each run prints the figures of these candidates.
+LOSS = "python-cpu"
+LOSSES = {
+    "python-cpu": ("a Python consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Python", " µs"),
+    "node-cpu": ("a Node.js consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Node.js", " µs"),
+    "node-event": (
+        "a new instance reaches a Node.js consumer (one member, 2,000 instances)",
+        f"{EVENT}: Node.js",
+        " ms",
+    ),
+    "list": ("server CPU to list all keys (one member, 400 MB)", "aged store, list: CPU in pages of 10,000, s", " s"),
+    "queue": ("queue items per second (one member, one worker, 64 at a time)", "concurrency 64", "", "BullMQ on Redis"),
+}
 
 
 def rows(text):
@@ -42,15 +86,16 @@ def leading_number(cell):
 
 
 class Results:
-    """`pairs` has Quorate's figure and its peer's by the row's name, and `lost` the calls by fault and contender."""
+    """The figures of the steps that have an output. A table that needs another one raises KeyError."""
 
     def __init__(self, setup, outputs):
-        self.setup = setup
-        compared = [row for name in ("embedding", "load", "aged") for row in rows(outputs[name])]
+        self.setup, self.outputs = setup, outputs
+        steps = "calls", "served", "changes", "handover", "queues", "load", "aged"
+        compared = [row for step in steps for row in rows(outputs.get(step, ""))]
+        #: Quorate's figure and its peer's, by the row's name.
         self.pairs = {name: (leading_number(ours), leading_number(peer)) for name, ours, peer, _ in compared}
-        self.lost = {(row[0], row[1]): int(leading_number(row[3])) for row in rows(outputs["faults"])}
-        self.proxies = dict(re.findall(r"(haproxy|nginx|envoy) ([\d.]+\d)", outputs["faults"]))
-        self.picks = [float(outputs[name]) for name in ("python-pick", "node-pick")]
+        #: The lost calls, by fault and contender.
+        self.lost = {(row[0], row[1]): int(leading_number(row[3])) for row in rows(outputs.get("faults", ""))}
 
 
 def number(value):
@@ -71,12 +116,14 @@ def beside(results, label, name, unit):
 
 
 def setup(results):
+    text = "\n".join(results.outputs.values())
+    peers = [f"{peer} {found[1]}" for peer in PEERS if (found := re.search(rf"(?i){peer} (\d+\.\d+\.\d+)", text))]
     return (
-        "- **Build:** the packages of `make package ARCHES=x86_64`; version {version}, commit {commit}.\n"
+        "- **Build:** the packages of `make package ARCHES=x86_64`; version {version}.\n"
         "- **Machine:** {machine}, with {memory}.\n"
         "- **Runtimes:** Python {python} and Node.js {node}.\n"
-        "- **Peers:** etcd {etcd}, HAProxy {haproxy}, nginx {nginx} and Envoy {envoy}."
-    ).format(**results.setup, **results.proxies)
+        "- **Peers:** {peers}."
+    ).format(**results.setup, peers=", ".join([f"etcd {results.setup['etcd']}", *peers]))
 
 
 def faults(results):
@@ -84,35 +131,58 @@ def faults(results):
     return table(["lost calls of 1,500", *FAULTS.values()], body)
 
 
+def hedging(results):
+    measured = {(load, name): cells for load, name, *cells in rows(results.outputs["hedging"])}
+
+    def cells(load, name):
+        calls, requests, goodput, _ = map(leading_number, measured[load, f"{name}-hedge"])
+        return [f"{requests / calls - 1:.1%}", f"{goodput:,.0f}", f"{int(measured[load, name][2]):,}"]
+
+    body = [
+        [f"{load}: {language}", *cells(load, name)]
+        for load in ("uneven", "overloaded")
+        for name, language in LANGUAGES.items()
+    ]
+    return table(["instances", "extra requests", "successes of 1,500", "without hedging"], body)
+
+
 def cost(results):
-    names = [name for name in results.pairs if name.startswith(("call by name", "request served"))]
-    python, node = (number(nanoseconds / 1000) for nanoseconds in results.picks)
+    names = [row[0] for step in ("calls", "served") for row in rows(results.outputs[step])]
+    python, node = (number(float(results.outputs[f"{name}-pick"]) / 1000) for name in LANGUAGES)
     return (
         table(["CPU", "with the SDK", "without", "ratio"], [beside(results, name, name, " µs") for name in names])
         + f"\n\nOf that, choosing an instance and reporting the outcome take {python} µs in Python and {node} µs in"
-        " Node.js.\nThose two figures are for 1,000 instances."
+        " Node.js, with 1,000 instances."
     )
 
 
 def changes(results):
-    measures = [
-        ("until the consumer has the event", "from a registration to its event, beside etcd", " ms"),
-        ("the consumer's CPU per change", "CPU per change of 2,000 watched instances, beside etcd", " µs"),
-    ]
+    measures = [("until the consumer has the event", EVENT, " ms"), ("the consumer's CPU per change", CHANGE, " µs")]
     body = [
         beside(results, f"{label}: {language}", f"{name}: {language}", unit)
         for label, name, unit in measures
-        for language in LANGUAGES
+        for language in LANGUAGES.values()
     ]
     return table(["measure", "Quorate", "etcd", "ratio"], body)
 
 
 def handover(results):
-    released = {f"the {language} SDK": f"lock handover after a release: {language}" for language in LANGUAGES}
+    released = {f"the {language} SDK": f"lock handover after a release: {language}" for language in LANGUAGES.values()}
     released["etcd's Go client"] = "lock handover, ms"
     body = [beside(results, f"a release, with {client}", name, " ms") for client, name in released.items()]
     body.append(beside(results, "`kill -9`, with the Python SDK", "lock handover after a kill: Python", " ms"))
     return table(["after", "on Quorate", "on etcd", "ratio"], body)
+
+
+def queues(results):
+    body = [beside(results, name, name, "") for name, *_ in rows(results.outputs["queues"])]
+    return table(["items per second", "Quorate", "BullMQ", "ratio"], body)
+
+
+def partitions(results):
+    measured = rows(results.outputs["partitions"])
+    cells = {start: result for name, result, *_ in measured for start in PARTITIONS if name.startswith(start)}
+    return table(["measure", "result"], [[label, cells[start]] for start, label in PARTITIONS.items()])
 
 
 def load(results):
@@ -132,16 +202,22 @@ def aged(results):
     return table(["measure", "Quorate", "etcd", "ratio"], body)
 
 
+def headline_row(results, label, name, unit, peer=None):
+    _, ours, theirs, ratio = beside(results, label, name, unit)
+    return [label, ours, f"{peer}: {theirs}" if peer else theirs, ratio]
+
+
 def headline(results):
-    measures = [
-        ("a new instance reaches a Python consumer", "from a registration to its event, beside etcd: Python", " ms"),
-        ("a released lock reaches its waiter", "lock handover after a release: Python", " ms"),
-        ("writes resume after the leader's death", "aged store, failover: until the next write, s", " s"),
-        ("puts per second, three members", "put, three members: operations/s", ""),
-        ("server CPU for each of those puts", "put, three members: CPU, µs", " µs"),
-    ]
     header = ["on " + results.setup["machine"], "Quorate", "etcd " + results.setup["etcd"]]
-    return table(header, [beside(results, *measure)[:3] for measure in measures])
+    return table(header, [headline_row(results, *row)[:3] for row in [*HEADLINE, LOSSES[LOSS]]])
 
 
-REGIONS = {region.__name__: region for region in (setup, faults, cost, changes, handover, load, aged, headline)}
+def losses(results):
+    body = [[key, *headline_row(results, *row)] for key, row in LOSSES.items() if row[1] in results.pairs]
+    return table([f"LOSS (now {LOSS})", "row", "Quorate", "etcd", "ratio"], body)
+
+
+REGIONS = {
+    region.__name__: region
+    for region in (setup, faults, hedging, cost, changes, handover, queues, partitions, load, aged, headline)
+}

@@ -1,4 +1,7 @@
-"""Prints the speed and the cost of partitions beside their goals. Each worker is a Python process with asyncio."""
+"""Prints the speed and the cost of partitions beside their goals. Each worker is a Python process with asyncio.
+
+A partition is unowned from the return of one owner's function to the start of the next one's.
+"""
 
 import argparse
 import contextlib
