@@ -45,7 +45,9 @@ def test_esbuild(project, form, bundle):
 
 def test_webpack(project):
     project.run("node", "webpack.cjs", "")
-    project.run("node", "webpack.cjs", setting("webpack", project.run("node", "bundle.cjs", fails=True)))
+    # Node.js prints the bundle's one line before the error, and drops what does not fit into a pipe.
+    error = project.run("sh", "-c", "node bundle.cjs 2>error.txt || { cat error.txt; exit 1; }", fails=True)
+    project.run("node", "webpack.cjs", setting("webpack", error))
     assert project.run("node", "bundle.cjs") == "connected\n"
 
 

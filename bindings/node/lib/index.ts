@@ -6,6 +6,9 @@
  * leases, members and clusters are 64 random bits and therefore `bigint`.
  */
 
+// First, so that a bundle fails with the addon's advice, and not at some built-in module.
+import '../native/index.js';
+
 export { Admission } from './admission.js';
 export type { AdmitOptions } from './admission.js';
 export { Barrier, DoubleBarrier, Participant } from './barrier.js';
