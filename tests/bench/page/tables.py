@@ -62,7 +62,7 @@ HEADLINE = [
     ("server CPU for each of those puts (sum of the members)", "put, three members: CPU, µs", " µs"),
 ]
 #: The README's last row is one on which Quorate loses. Each run prints the figures of these candidates.
-LOSS = "python-cpu"
+LOSS = "queue"
 LOSSES = {
     "python-cpu": ("a Python consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Python", " µs"),
     "node-cpu": ("a Node.js consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Node.js", " µs"),
