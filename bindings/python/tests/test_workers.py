@@ -47,6 +47,7 @@ if ALL_SERVERS:
         "gunicorn-asgi": ("asgi", f"{GUNICORN} -k asgi"),
         "uwsgi-alone": ("wsgi", UWSGI),
         "uwsgi-graceful": ("wsgi", f"{UWSGI} --master --hook-master-start 'unix_signal:15 gracefully_kill_them_all'"),
+        "werkzeug": ("werkzeug", "python -m web_program {port}"),
         "runserver": ("django", "python -m web_program runserver --noreload {address}"),
     }
 slow = pytest.mark.skipif(not ALL_SERVERS, reason="part of make verify-python-servers")
@@ -219,3 +220,15 @@ def test_a_rejected_registration_is_visible(site):
     site.start(*OTHERS["uvicorn-django" if ALL_SERVERS else "uvicorn"])
     site.program.until("it warns", lambda: f"quorate: {site.address} is not registered" in site.program.output())
     assert site.post()
+
+
+def test_flasks_reloader_lists_only_the_process_that_serves(site):
+    source = site.folder / "source"
+    source.touch()
+    site.start("reloader", "python -m web_program {port}")
+    first = until("it serves", site.post, ignoring=ConnectionError)
+    site.program.until("the child is listed", lambda: first in site.listed())
+    assert site.listed().keys() == {first}
+    # The child may not have read the file's time yet, so one change is not enough.
+    site.program.until("it reloads", lambda: source.touch() or site.listed().keys() - {0, first})
+    assert site.process.pid not in site.listed()

@@ -92,6 +92,14 @@ else:
 if __name__ == "__main__":
     if "django" in KIND:
         execute_from_command_line()
+    elif KIND == "reloader":
+        from werkzeug.serving import run_simple
+
+        run_simple("127.0.0.1", int(sys.argv[1]), application, use_reloader=True, extra_files=[FOLDER / "source"])
+    elif KIND == "werkzeug":
+        from werkzeug.serving import run_simple
+
+        run_simple("127.0.0.1", int(sys.argv[1]), application)
     else:
         from wsgiref.simple_server import make_server
 

@@ -1,4 +1,4 @@
-"""Finds the processes that serve an application: neither a master that preloads it, nor a script that imports it."""
+"""Finds the processes that serve an application: not a master that preloads it, a reloader, or a script."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ import _socket
 import importlib
 import os
 import signal
+import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -86,12 +88,22 @@ def _is_gunicorn_master() -> bool:
     return _is_under_gunicorn() and not callable(signal.getsignal(signal.SIGABRT))
 
 
+def _is_werkzeug_reloader() -> bool:
+    """Flask's debug mode opens the port in a parent, which only restarts the child that serves."""
+    return os.environ.get("WERKZEUG_RUN_MAIN") != "true" and any(
+        frame.f_globals.get("__name__") == "werkzeug.serving" and frame.f_locals.get("use_reloader")
+        for top in sys._current_frames().values()
+        for frame, _ in traceback.walk_stack(top)
+    )
+
+
 def _await_port(address: str, start: Callable[[], None], pid: int, was_under_gunicorn: bool) -> None:
     deadline = time.monotonic() + _LISTEN_TIMEOUT
     # A greenlet survives a fork, and a program may start gunicorn after creating its application.
     while time.monotonic() < deadline and os.getpid() == pid and _is_under_gunicorn() == was_under_gunicorn:
         if not _is_gunicorn_master() and is_listening(address):
-            start()
+            if not _is_werkzeug_reloader():
+                start()
             return
         time.sleep(0.1)
 
