@@ -64,10 +64,29 @@ fn filter(level: &LogLevel) -> EnvFilter {
     let directives = if level.names_targets() {
         level.as_str().to_owned()
     } else {
-        // What beats the heart of consensus calls it an error that consensus has stopped.
+        // openraft's heartbeat workers and its API log a normal stop or a change of leader as an error. The API's
+        // callers get each of its errors too, and report the real ones.
         format!(
-            "{level},openraft=error,openraft::core::heartbeat=off,h2=warn,hyper=warn,tonic=warn,tower=warn"
+            "{level},openraft=error,openraft::core::heartbeat=off,openraft::raft=off,\
+             h2=warn,hyper=warn,tonic=warn,tower=warn"
         )
     };
     EnvFilter::new(directives)
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+
+    #[test]
+    fn only_errors_of_raft_that_no_caller_gets_are_logged() {
+        let filter = super::filter(&"info".parse().expect("a level"));
+        let subscriber = tracing_subscriber::fmt().with_env_filter(filter).finish();
+        tracing::subscriber::with_default(subscriber, || {
+            assert!(enabled!(target: "openraft::core::raft_core", Level::ERROR));
+            assert!(enabled!(target: "openraft::storage::callback", Level::ERROR));
+            assert!(!enabled!(target: "openraft::raft::api::management", Level::ERROR));
+            assert!(!enabled!(target: "openraft::raft::raft_inner", Level::ERROR));
+        });
+    }
 }
