@@ -1,6 +1,6 @@
 # Builds the packages. docs/internals/packaging.md describes the steps.
 
-.PHONY: audit package package-musl package-binaries-dev
+.PHONY: audit package package-quick package-musl package-binaries-dev
 
 # The Linux architectures to build for: x86_64, aarch64 or both. The build machine is x86-64.
 ARCHES ?= x86_64 aarch64
@@ -25,6 +25,10 @@ stage = rm -rf $(BINARIES)/$(2) && mkdir -p $(BINARIES)/$(2) && cp $(3)/quorate 
 package-binaries-dev: workspace
 	$(call stage,target/debug,dev,target/debug)
 	cd $(BINARIES)/dev && strip quorate *.so && strip --strip-debug *.a
+
+package-quick: export QUORATE_CONSOLE := require
+package-quick: package-binaries-dev $(VENV)/created ## Pack the demo's unoptimized build as wheels into target/quick/dist, for the tutorial
+	$(ASSEMBLE) --out target/quick/dist --quick --only wheels $$(uname -m)=$(BINARIES)/dev
 
 # The server and the SDKs are separate builds: the server's features of tokio are not safe across a fork. jemalloc
 # fixes the page size when it is built, and ARM kernels use pages of up to 64 KiB.
