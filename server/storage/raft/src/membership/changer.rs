@@ -197,11 +197,13 @@ impl Shared {
         let health = roll.members().map(|(id, _)| {
             let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id));
             let heard = heard.copied().flatten();
+            let silent_for = heard.map_or(Duration::MAX, |heard| heard.elapsed());
             let matched = metrics.replication.as_ref().and_then(|all| all.get(&id));
             let matched = matched.copied().flatten();
             let health = Health {
-                answers: heard.is_some_and(|heard| heard.elapsed() < window),
+                answers: silent_for < window,
                 in_sync: matched.is_some_and(|id| id.index + IN_SYNC >= last),
+                silent_for,
             };
             (id, health)
         });

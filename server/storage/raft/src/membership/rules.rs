@@ -2,6 +2,7 @@
 //! member never counts for a majority before it has caught up, so adding one needs no check of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use openraft::ChangeMembers;
 use quorate_proto::v1::AnnounceRequest;
@@ -28,6 +29,8 @@ pub(super) struct Health {
     pub(super) answers: bool,
     /// It has (almost) all of the log.
     pub(super) in_sync: bool,
+    /// The age of the latest request that it has acknowledged.
+    pub(super) silent_for: Duration,
 }
 
 /// What is to be done for a change.
@@ -50,6 +53,7 @@ impl View<'_> {
         let own = Health {
             answers: true,
             in_sync: true,
+            silent_for: Duration::ZERO,
         };
         let other = self.health.get(&id).copied().unwrap_or_default();
         if id == self.leader { own } else { other }
@@ -78,13 +82,14 @@ impl View<'_> {
         Ok(())
     }
 
-    /// The voter that can lead at once.
+    /// A voter that can lead at once. A member that has just stopped still looks healthy, so the one that has
+    /// responded last is chosen.
     pub(super) fn successor(&self) -> Option<u64> {
-        let mut others = self.roll.voters().into_iter();
-        others.find(|id| {
+        let able = self.roll.voters().into_iter().filter(|id| {
             let health = self.health(*id);
             *id != self.leader && health.answers && health.in_sync
-        })
+        });
+        able.min_by_key(|id| self.health(*id).silent_for)
     }
 
     /// Who is to get a vote by itself, and whether it can have it now; `all`: also who would wait for a promotion.

@@ -7,6 +7,7 @@ use crate::types::{Membership, StoredMembership};
 const WELL: Health = Health {
     answers: true,
     in_sync: true,
+    silent_for: Duration::ZERO,
 };
 
 fn member(id: u64) -> Member {
@@ -158,13 +159,22 @@ fn a_removal_is_known_to_be_done_only_by_who_asked_for_it() {
 fn a_leader_that_is_to_go_hands_over_first() {
     let remove = MemberChange::Remove { id: 1 };
     let behind = Health {
-        answers: true,
         in_sync: false,
+        ..WELL
     };
     let case = Case::new(3, 3).with(2, behind);
     assert_eq!(case.judge(remove.clone()), Ok(Step::LeadFirst(3)));
     let nobody = Case::new(3, 3).with(2, behind).with(3, behind);
     assert_eq!(nobody.judge(remove), Err(EtcdError::Unhealthy));
+}
+
+#[test]
+fn the_successor_is_not_a_member_that_has_just_stopped() {
+    let stopped = Health {
+        silent_for: Duration::from_millis(500),
+        ..WELL
+    };
+    assert_eq!(Case::new(5, 5).with(2, stopped).view().successor(), Some(3));
 }
 
 #[test]
@@ -179,8 +189,8 @@ fn a_learner_gets_its_vote_when_it_can_use_it() {
     assert_eq!(case.again(promote(2)), Ok(Step::Done));
     assert_eq!(case.judge(promote(8)), Err(EtcdError::MemberNotFound));
     let behind = Health {
-        answers: true,
         in_sync: false,
+        ..WELL
     };
     for health in [behind, away()] {
         let case = Case::new(2, 3).with(3, health);
