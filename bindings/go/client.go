@@ -9,6 +9,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // Client is a connection to a Quorate cluster. One serves a whole program. Create it with [Open].
@@ -20,7 +21,7 @@ type Client struct {
 	// Each *holding of a held guard, with the function that has a close release it.
 	guards sync.Map
 
-	closing  sync.Once
+	closing  atomic.Bool
 	closed   chan struct{}
 	closeErr error // Set before closed is closed.
 }
@@ -87,7 +88,7 @@ func (c *Client) ConnectionState() ConnectionState {
 
 // Close deregisters the client's instances, revokes its leases and ends its streams.
 // It waits for the servers for at most the request timeout. Waiting and later calls fail with
-// [ErrClosed]. Closing again does nothing.
+// [ErrClosed]. Closing again only releases the guards of its own caller.
 //
 // Every lock, leadership, claim and run is lost. It is also released if only the calling goroutine
 // has acquired and used it, and the cancel function of each of its contexts has been called.
@@ -98,12 +99,15 @@ func (c *Client) Close() error { return c.Shutdown(context.Background()) }
 // Shutdown is [Client.Close], but stops waiting when the context ends. The client then continues
 // to close in the background.
 func (c *Client) Shutdown(ctx context.Context) error {
-	c.closing.Do(func() {
-		c.markOwnGuards()
+	hasGuards, done := c.markOwnGuards(), c.closed
+	if !c.closing.Swap(true) {
 		go c.close()
-	})
+	} else if hasGuards {
+		done = make(chan struct{})
+		go c.closeAgain(done)
+	}
 	select {
-	case <-c.closed:
+	case <-done:
 		return c.closeErr
 	case <-ctx.Done():
 		return contextError(ctx)
@@ -117,4 +121,15 @@ func (c *Client) close() {
 	c.events.stop()
 	logs.release()
 	close(c.closed)
+}
+
+// closeAgain releases the guards that were marked after the first close had begun, and then closes done.
+func (c *Client) closeAgain(done chan<- struct{}) {
+	// The event loop may have stopped, so this call blocks. The library bounds it. Without a timeout or a
+	// cancel handle, it fails only where the first close does.
+	_ = invoke(func(k *call) C.quorate_code_t {
+		return C.quorate_client_close(c.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+	<-c.closed
+	close(done)
 }

@@ -70,7 +70,10 @@ func (t holdingType[P]) track(c *Client, held *handle[P], loss *Error) (*holding
 		c.guards.Store(h, func() { held.use(t.releaseAtClose) })
 	}
 	h.markLost = sync.OnceFunc(func() {
-		c.guards.Delete(h)
+		// After another goroutine's close, the owner's close can still release the guard.
+		if !c.closing.Load() {
+			c.guards.Delete(h)
+		}
 		h.end(loss)
 		close(h.lost)
 	})

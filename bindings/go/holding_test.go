@@ -117,3 +117,26 @@ func TestCloseReleasesOnlyTheClosersGuards(t *testing.T) {
 		t.Errorf("%d of 2 locks remain", count)
 	}
 }
+
+func TestALaterCloseReleasesItsCallersGuards(t *testing.T) {
+	client, rival, ctx := open(t), open(t), t.Context()
+	lock := func(name string) *quorate.Lock {
+		return kit.Must(client.Lock(ctx, t.Name()+name, &quorate.LockOptions{TTL: time.Hour}))
+	}
+	own := lock("/own")
+	check(t, <-inBackground(func() error { lock("/busy"); return nil }))
+	check(t, <-inBackground(client.Close))
+	<-own.Lost()
+	if count := countKeys(t, rival, t.Name()+"/"); count != 2 {
+		t.Fatalf("%d of 2 locks remain after another goroutine's Close", count)
+	}
+
+	check(t, client.Close())
+	if countKeys(t, rival, t.Name()+"/own/") != 0 {
+		t.Error("the closer's lock was not released")
+	}
+	if countKeys(t, rival, t.Name()+"/busy/") != 1 {
+		t.Error("another goroutine's lock was released")
+	}
+	check(t, client.Close())
+}

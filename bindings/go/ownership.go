@@ -39,12 +39,15 @@ func currentGoroutine() string {
 	return string(id)
 }
 
-// markOwnGuards has the coming close release the guards that belong to the calling goroutine.
-func (c *Client) markOwnGuards() {
+// markOwnGuards has the coming close release the guards that belong to the calling goroutine, and
+// reports whether there are any.
+func (c *Client) markOwnGuards() (found bool) {
 	closer := currentGoroutine()
 	for guard, releaseAtClose := range c.guards.Range {
 		if guard.(*holding).belongsTo(closer) {
 			releaseAtClose.(func())()
+			found = true
 		}
 	}
+	return found
 }
