@@ -37,6 +37,7 @@ def test_the_seeds_still_draw_these_scenarios():
 
 
 def test_programs_work_one_at_a_time(tmp_path):
-    options = "--directory", tmp_path, "--jobs", len(SCENARIOS) + 3
+    # The judge limits pauses to 5 s. With all eight clusters at once on two cores, one write can take 4 s.
+    options = "--directory", tmp_path, "--jobs", 3
     seeds = *SCENARIOS, OUTAGE, f"L{LOOP}", *(f"P{number}" for number in PARTITIONS)
     run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *seeds, timeout=300)
