@@ -238,7 +238,6 @@ export class Client implements AsyncDisposable {
     // An aborted signal cancels only the wait.
     if (signal?.aborted) this.#core.close(undefined).catch(() => {});
     await run((cancel) => this.#core.close(cancel), signal);
-    this.#keeper.clear();
     closed(this);
   }
 

@@ -73,8 +73,4 @@ export class Keeper {
       if (closer?.positions && owner === closer) handle.releaseAtClose();
     }
   }
-
-  clear(): void {
-    this.handles.clear();
-  }
 }

@@ -26,6 +26,16 @@ test('closing releases only the guards of the function that closes', async () =>
   await untilFree(theirs);
 });
 
+test('a later close releases the guards of its own caller', async () => {
+  const [own, mine, theirs] = [new Client(member.address), name(), name()];
+  await own.lock(mine, { ttlMs });
+  await (() => own.lock(theirs, { ttlMs }))();
+  await (() => own.close())();
+  assert.deepEqual([await isHeld(mine), await isHeld(theirs)], [true, true]);
+  await own.close();
+  assert.deepEqual([await isHeld(mine), await isHeld(theirs)], [false, true]);
+});
+
 test('the garbage collector does not release a guard in doubt', async () => {
   const [own, lock] = [new Client(member.address), name()];
   await (async () => void (await own.lock(lock, { ttlMs })))();
