@@ -8,7 +8,7 @@
 
   <groupId>io.quorate</groupId>
   <artifactId>quorate-parent</artifactId>
-  <version>0.5.0</version>
+  <version>0.6.0</version>
   <packaging>pom</packaging>
   <name>Quorate for the JVM</name>
 

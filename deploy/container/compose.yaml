@@ -4,7 +4,7 @@
 name: quorate
 
 x-container: &container
-  image: quorate:0.5.0
+  image: quorate:0.6.0
   # No registry has this image, and one of that name could be anyone's.
   pull_policy: never
   read_only: true

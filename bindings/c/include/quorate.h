@@ -50,9 +50,9 @@
 #include <stdint.h>
 
 /* The version of this header; that of the library is quorate_version(). */
-#define QUORATE_VERSION "0.5.0"
+#define QUORATE_VERSION "0.6.0"
 #define QUORATE_VERSION_MAJOR 0
-#define QUORATE_VERSION_MINOR 5
+#define QUORATE_VERSION_MINOR 6
 #define QUORATE_VERSION_PATCH 0
 
 

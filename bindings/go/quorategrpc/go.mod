@@ -12,6 +12,6 @@ require (
 	google.golang.org/protobuf v1.36.12 // indirect
 )
 
-require quorate.io/quorate v0.5.0
+require quorate.io/quorate v0.6.0
 
 replace quorate.io/quorate => ../

@@ -2,8 +2,8 @@ apiVersion: v2
 name: quorate
 description: A service registry and coordination server, compatible with the etcd v3 gRPC API
 type: application
-version: 0.5.0
-appVersion: "0.5.0"
+version: 0.6.0
+appVersion: "0.6.0"
 kubeVersion: ">=1.27.0-0"
 keywords: [service-discovery, etcd, raft, distributed-locks]
 annotations:

@@ -2,6 +2,6 @@ module quorate.io/consumer
 
 go 1.26.0
 
-require quorate.io/quorate v0.5.0
+require quorate.io/quorate v0.6.0
 
 replace quorate.io/quorate => ../../../bindings/go
