@@ -7,7 +7,7 @@ import pytest
 import quorate
 from canary import cli
 from consul_support import Backend
-from migration_support import Nacos, as_root, cluster, secure, split
+from migration_support import Eureka, Nacos, as_root, cluster, secure, split
 from nacos_grpc import Connection
 from servers import QUORATE, ROOT, TOOLS, run, until
 
@@ -71,19 +71,26 @@ def test_subscribers_get_rising_times_their_own_clusters_and_an_end_that_they_no
     assert java.push()["serviceInfo"]["hosts"] == []
 
 
-def test_an_instance_outlasts_its_connection_until_the_next_one_has_it(servers, member, api):
-    def connections():
-        return [line for line in member.http("/metrics")[1].splitlines() if line.startswith("quorate_nacos_conn")]
-
-    old = Connection(servers, member)
-    old.register("moving", 1)
-    old.register("abandoned", 1)
+def test_an_instance_ends_with_its_own_connection_but_not_with_its_member(servers):
+    first, second, _ = cluster(servers, 3)
+    api, python = Nacos(second.nacos), "Nacos-Python-Client:v3"
+    old, new, other, consumer = (Connection(servers, one, version=python) for one in (first, second, first, second))
+    other.register("stays", 1)
+    Connection(servers, first).register("abandoned", 1)
+    old.register("web", 1, weight=2)
+    until("it has spread", lambda: all(api.hosts(service) for service in ("web", "stays", "abandoned")))
+    new.register("web", 1, weight=4)
+    until("both hold the address", lambda: api.hosts("web")[1]["weight"] == 3)
     old.channel.close()
-    until("the connection has ended", lambda: connections() == ["quorate_nacos_connections 0"])
-    assert list(api.hosts("moving")) == [1]
-    Connection(servers, member).register("moving", 1)
-    until("the old session has expired", lambda: not api.hosts("abandoned"))
-    assert list(api.hosts("moving")) == [1]
+    # Well below the 40 s that this client's instances outlast their member.
+    until("only the successor is left", lambda: api.hosts("web")[1]["weight"] == 4, 20)
+    consumer.subscribe("web")
+    new.channel.close()
+    assert health(consumer.push()["serviceInfo"]) == {1: False}
+    assert "\nquorate_nacos_connections 1\n" in second.http("/metrics")[1]
+    first.stop()
+    assert list(api.hosts("stays")) == [1]
+    until("the client that does not return has expired", lambda: not api.hosts("abandoned"))
 
 
 def test_bad_requests_get_the_errors_that_clients_understand(servers, member, api):
@@ -107,6 +114,17 @@ def test_bad_requests_get_the_errors_that_clients_understand(servers, member, ap
     assert "only a member" in run(QUORATE, "edge", "--listen-nacos", "127.0.0.1:0", check=False).stderr
 
 
+def test_doctor_adds_up_the_unserved_calls_of_all_members(servers):
+    members = cluster(servers, 2)
+    for member in members:
+        Eureka(member.eureka).http("PUT", "asg/hidden/status")
+        Nacos(member.nacos).http("GET", "v1/core/cluster/nodes", accessToken="hidden")
+    notes = cli(members[0], "doctor", check=False).stderr
+    for route in "PUT /eureka/asg (2 calls)", "/v1/core/cluster/nodes (2 calls)":
+        assert route in notes
+    assert "hidden" not in notes
+
+
 def test_beats_keep_an_instance_and_register_an_unknown_one(api):
     def beat(**fields):
         return api.json("PUT", "v1/ns/instance/beat", serviceName="beating", ip="127.0.0.1", port=1, **fields)
@@ -124,6 +142,38 @@ def test_beats_keep_an_instance_and_register_an_unknown_one(api):
     ]
     api.instance("POST", "beating", 1, metadata="preserved.heart.beat.timeout=1000,a=b")
     until("it expires", lambda: not api.hosts("beating"))
+
+
+@pytest.mark.parametrize("zone", ["None", "eu"])
+def test_a_beat_renews_the_instance_at_its_address_in_any_cluster(member, api, zone):
+    def weights_after_beat(**fields):
+        beat = json.dumps({"ip": "127.0.0.1", "port": 1} | fields)
+        assert api.json("PUT", "v1/ns/instance/beat", serviceName=zone, beat=beat)["code"] == 10200
+        return sorted(one["weight"] for one in api.json("GET", "v1/ns/instance/list", serviceName=zone)["hosts"])
+
+    api.instance("POST", zone, 1, clusterName=zone, weight=3)
+    assert weights_after_beat() == [3]
+    for verb, weights in ("out", []), ("clear", [3]):
+        cli(member, "override", verb, "--service", zone, "--instance", f"127.0.0.1:1#{zone}")
+        until("the override has changed", lambda weights=weights: len(api.hosts(zone)) == len(weights))
+        assert weights_after_beat() == weights
+    assert weights_after_beat(cluster="DEFAULT") == weights_after_beat(cluster="other") == [3]
+
+
+def test_a_repeated_delete_leaves_the_address_in_another_cluster(api):
+    for zone in "eu", "us":
+        api.instance("POST", "twice", 1, clusterName=zone)
+    for _ in range(2):
+        api.instance("DELETE", "twice", 1, clusterName="eu")
+        assert api.hosts("twice")[1]["clusterName"] == "us"
+    api.instance("DELETE", "twice", 1)
+    assert api.hosts("twice") == {}
+
+
+def test_the_namespace_default_is_not_the_public_one(api):
+    for port, namespace in enumerate(["public", "default"], 1):
+        api.instance("POST", "spaced", port, namespaceId=namespace)
+    assert [list(api.hosts("spaced", namespaceId=one)) for one in ("", "default")] == [[1], [2]]
 
 
 def test_a_persistent_instance_is_probed_and_an_operators_own_is_left_alone(servers, member, api):

@@ -8,6 +8,7 @@ import pytest
 import quorate
 import requests
 from canary import FAST, cli, shown
+from edge_support import edge
 from migration_support import Nacos, as_root, cluster, secure
 from nacos_grpc import Connection
 from nacos_zip import download, send, upload
@@ -29,6 +30,11 @@ def md5(text):
     return hashlib.md5(text.encode()).hexdigest()
 
 
+def first_value(server, name):
+    with quorate.Client(server.client) as sdk, sdk.config(name, document=True, json=True) as config:
+        return config["n"]
+
+
 def in_force(member, name):
     return shown(member, "config", "status", name)["in_force"]
 
@@ -47,6 +53,7 @@ def test_a_listener_is_pushed_each_change_in_its_own_spelling_and_counts(servers
     for _ in range(2):
         client.ok("ConfigRemoveRequest", **name)
     assert (client.push()["dataId"], client.content("a.yaml"), api.content("a.yaml")) == ("a.yaml", 300, 404)
+    assert api.http("GET", "v1/cs/configs", dataId="a.yaml") == (404, "config data not exist\n")
 
 
 def test_a_publication_compares_md5s_and_has_a_history(servers, member, api):
@@ -55,8 +62,8 @@ def test_a_publication_compares_md5s_and_has_a_history(servers, member, api):
 
     client = Connection(servers, member)
     assert publish('{"n": 1}', casMd5="0", additionMap={"type": "text", "tag": None})["success"]
-    assert publish('{"n": 1}', casMd5="0")["success"]
-    assert publish('{"n": 2}', casMd5="0")["errorCode"] == 500
+    assert publish('{"n": 1}', casMd5=md5('{"n": 1}'))["success"]
+    assert [publish(content, casMd5="0")["errorCode"] for content in ('{"n": 1}', '{"n": 2}')] == [500, 500]
     assert publish('{"n": 2}', casMd5=md5('{"n": 1}'))["success"]
     assert publish(" ")["errorCode"] == 400
     history = api.json("GET", "v3/admin/cs/history/list", dataId="b.json", groupName="G")["data"]["pageItems"]
@@ -71,6 +78,19 @@ def test_a_publication_compares_md5s_and_has_a_history(servers, member, api):
     api.publish("profiles.yaml", "a: 1\n---\na: 2\n", type="yaml")
     assert api.content("profiles.yaml") == "a: 1\n---\na: 2\n"
     assert json.loads(member.http("/v1/configs/profiles.yaml/content?values=true")[1])["values"] == {"a": "2"}
+
+
+def test_of_publications_with_one_md5_only_one_wins(servers):
+    def swap(api, old):
+        return api.http("POST", "v1/cs/configs", {"casMd5": md5(str(old))}, dataId="counter", content=old + 1)
+
+    apis = [Nacos(member.nacos) for member in cluster(servers, 3)]
+    won, lost = (200, "true"), (500, "Cas publish fail, server md5 may have changed.\n")
+    apis[0].publish("counter", "0")
+    assert [swap(apis[0], 0), swap(apis[0], 0)] == [won, lost]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for old in range(1, 11):
+            assert sorted(pool.map(swap, apis, [old] * 3)) == [won, lost, lost]
 
 
 def test_any_content_is_served_unchanged_unless_the_document_has_a_schema(member, api, tmp_path):
@@ -93,6 +113,43 @@ def test_any_content_is_served_unchanged_unless_the_document_has_a_schema(member
     cli(member, "config", "require-approval", "any.yaml")
     api.publish("any.yaml", api.content("any.yaml"), desc="other")
     assert "approval" in api.http("POST", "v1/cs/configs", dataId="any.yaml", content="n: 2", tag="blue")[1]
+
+
+def test_a_reader_that_starts_after_a_typo_has_the_last_valid_values(member, api):
+    for content in "n: 1", "n: 2", "n: [3", "n: [4":
+        api.publish("typo.yaml", content)
+    assert (api.content("typo.yaml"), first_value(member, "typo.yaml")) == ("n: [4", 2)
+    path = "/v1/configs/typo.yaml/content?values=true&listener=a"
+    read = json.loads(member.http(path)[1])
+    assert (read["version"], read["values"], "version 4" in read["warning"]) == (2, {"n": "2"}, True)
+    assert not json.loads(member.http(f"{path}&index={read['index']}&wait=1ms")[1])["changed"]
+    status = shown(member, "config", "status", "typo.yaml")
+    assert (status["in_force"], status["rejected"] > 0) == (0, True)
+
+    api.publish("typo.yaml", "n: 5")
+    cli(member, "config", "publish", "-", "--name", "heir.yaml", "--inherit", "typo.yaml", stdin="m: 1")
+    assert api.http("POST", "v1/cs/configs", dataId="typo.yaml", content="n: [6")[0] == 400
+    assert first_value(member, "heir.yaml") == 5
+
+
+def test_the_last_valid_values_outlast_the_history_a_cut_off_and_a_restart(servers):
+    [member] = cluster(servers, 1)
+    api, node = Nacos(member.nacos), edge(servers, member)
+    api.publish("a.yaml", "n: 1")
+    assert first_value(node, "a.yaml") == 1
+    for number in range(101):
+        api.publish("a.yaml", f"n: [{number}")
+    assert first_value(node, "a.yaml") == 1
+    member.stop()
+    assert first_value(node, "a.yaml") == 1
+    member.start().wait()
+    assert first_value(member, "a.yaml") == 1
+
+    api.publish("a.yaml", "n: 2", betaIps="127.0.0.1")
+    with quorate.Client(member.client) as sdk, sdk.config("a.yaml", document=True, json=True) as live:
+        api.publish("a.yaml", "n: [", betaIps="127.0.0.1")
+        until("the running reader hears of the typo", lambda: live.freshness.state == "stale")
+        assert (live["n"], first_value(member, "a.yaml")) == (2, 1)
 
 
 def test_a_long_poll_returns_what_has_changed(member, api):
@@ -137,33 +194,20 @@ def test_gray_versions_last_beside_the_current_one_until_they_are_stopped(server
     assert contents() == [300] * 3
 
 
-@pytest.mark.parametrize("flag", ["--protocol-rules=legacy", "--max-cluster-version=5"])
-def test_legacy_rules_keep_paused_releases_histories_and_imports(servers, flag):
-    [member] = cluster(servers, 1, flag)
-    api = Nacos(member.nacos)
-    api.publish("gray", "old")
-    clients = [Connection(servers, member, ip="10.0.0.1"), Connection(servers, member, **{"Vipserver-Tag": "blue"})]
-    for client in clients:
-        assert client.listen("gray", md5("old")) == []
-    api.publish("gray", "beta", headers={"betaIps": "10.0.0.1,10.0.0.2"})
-    clients[0].push()
-    assert [client.content("gray") for client in clients] == ["beta", "old"]
-    assert api.json("GET", "v1/cs/configs", dataId="gray", beta="true")["data"]["content"] == "beta"
-    api.text("DELETE", "v3/admin/cs/config/beta", dataId="gray")
-    clients[0].push()
-    api.publish("gray", "tagged", tag="blue")
-    assert [client.content("gray") for client in clients] == ["old", "tagged"]
-    api.publish("gray", "tagged")
-    assert [client.content("gray") for client in clients] == ["tagged", "tagged"]
-    assert api.json("GET", "v1/cs/history", dataId="gray", nid=3)["content"] == api.content("gray", tag="x") == "tagged"
-    assert upload(api, {"G/new": "1", "DEFAULT_GROUP/gray": "2"}, "").status_code == 409
-    assert api.content("new", "G", show="all") == api.content("new", "G", export="true") == 404
-    api.publish("a.yaml", "a: ${secret:x}", type="text", desc="d")
-    assert 'type: "yaml"' in download(api, "", "export")[".metadata.yml"]
-    assert api.json("POST", "v1/console/namespaces", customNamespaceId="dev", namespaceDesc="d" * 2000)
-    assert api.json("GET", "v1/cs/configs", search="blur", appName="shop", config_tags="x")["totalCount"] == 2
-    for given in {"content": "a: ["}, {"content": "a: 1", "encryptedDataKey": "k"}:
-        assert api.http("POST", "v1/cs/configs", dataId="a.yaml", **given)[0] == (200 if "legacy" in flag else 400)
+def test_a_beta_that_outlasts_the_publication_of_its_content_is_reported(servers, member, api):
+    def is_noted():
+        return "gray_version_outdated" in cli(member, "doctor", check=False).stderr
+
+    api.publish("beta", "1")
+    host = Connection(servers, member, ip="192.0.2.1")
+    api.publish("beta", "2", betaIps="192.0.2.1")
+    assert not is_noted()
+    api.publish("beta", "2")
+    warning = "beta for 192.0.2.1 keep version 2"
+    assert warning in cli(member, "config", "publish", "-", "--name", "beta", stdin="3").stderr
+    assert (host.content("beta"), is_noted()) == ("2", True)
+    until("it is logged", lambda: warning in member.output())
+    assert "publish its content, and then stop it" in cli(member, "config", "promote", "beta", check=False).stderr
 
 
 def test_a_zip_file_is_checked_before_it_is_imported_and_exported_again(member, api):
@@ -202,7 +246,9 @@ def test_namespaces_and_ids_reach_only_as_far_as_a_users_rights(servers):
     root.text("POST", path, namespaceId="prod", namespaceName="Live")
     dev.text("POST", "v1/console/namespaces", customNamespaceId="dev", namespaceName="Old")
     dev.text("PUT", "v1/console/namespaces", namespace="dev", namespaceShowName="New")
-    dev.text("POST", "v1/console/namespaces", customNamespaceId="other", namespaceName="Not stored")
+    assert dev.json("POST", "v1/console/namespaces", customNamespaceId="dev", namespaceName="Again") is False
+    assert dev.http("POST", "v3/admin/core/namespace", namespaceId="dev", namespaceName="Again")[0] == 400
+    assert dev.http("POST", "v1/console/namespaces", customNamespaceId="other", namespaceName="Other")[0] == 403
     assert listed(dev) == {"": "public", "dev": "New"}
     assert [reader.http(method, path, namespaceId="prod")[0] for method in ("POST", "PUT", "DELETE")] == [403] * 3
     dev.text("DELETE", path, namespaceId="dev")

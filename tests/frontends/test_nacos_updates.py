@@ -95,36 +95,12 @@ def test_the_connections_at_an_address_in_a_cluster_are_hidden_and_removed_toget
     sees(members[0], "zoned", "port", [])
 
 
-def test_legacy_rules_set_overrides_which_an_update_under_current_rules_clears(servers):
-    [member] = cluster(servers, 1, "--protocol-rules", "legacy", "--registry-warm-up", "0s")
-    provider, api = Connection(servers, member), Nacos(member.nacos)
-    provider.register("updated", 1, enabled=False, weight=2)
-    api.instance("PUT", "updated", 1, enabled="true")
-    sees(member, "updated", "weight", [2])
-    assert list(api.hosts("updated", namespaceId="default")) == [1]
-    api.instance("PUT", "updated", 1, enabled="false", weight=5)
-    provider.register("updated", 1, metadata={"a": "b"})
-    sees(member, "updated", "port", [])
-    api.instance("PUT", "updated", 1, enabled="true")
-    sees(member, "updated", "weight", [5])
-    for enabled, ports in (False, []), (True, [1]):
-        provider.register("updated", 1, enabled=enabled)
-        sees(member, "updated", "port", ports)
-    assert api.http("PUT", "v1/ns/instance", serviceName="updated", ip="127.0.0.1", port=2, weight=1)[0] == 404
-
-    eureka = Eureka(member.eureka)
+def test_an_update_applies_to_an_instance_of_eureka(servers, members):
+    eureka, api = Eureka(members[0].eureka), Nacos(members[0].nacos)
+    Connection(servers, members[0]).register("updated", 1)
     eureka.register("updated", 2)
+    sees(members[0], "updated", "port", [1, 2])
     assert eureka.http("DELETE", "apps/UPDATED/127.0.0.1:1")[0] == 409
     for enabled, ports in ("false", [1]), ("true", [1, 2]):
         api.instance("PUT", "updated", 2, enabled=enabled)
-        sees(member, "updated", "port", ports)
-    api.instance("PUT", "updated", 1, enabled="false", metadata="kept=1")
-    assert "out of service" in cli(member, "override").stdout
-
-    member.kill()
-    member.command[member.command.index("legacy")] = "current"
-    member.start().wait()
-    Connection(servers, member).register("updated", 1)
-    api.instance("PATCH", "updated", 1, enabled="true")
-    sees(member, "updated", "metadata", [{"kept": "1"}])
-    assert api.hosts("updated", namespaceId="default") == {}
+        sees(members[0], "updated", "port", ports)

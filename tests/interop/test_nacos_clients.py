@@ -22,15 +22,14 @@ def test_node(servers):
     follow(servers, "node", ROOT / "tests/interop/nacos/client.cjs", env=env, keeps_last=True)
 
 
-@pytest.mark.parametrize("rules", ["legacy", "current", "exact"])
-def test_python_1_has_one_instance_with_its_default_arguments(servers, rules, monkeypatch, tmp_path):
+def test_python_1_has_one_instance_with_its_default_arguments(servers, monkeypatch, tmp_path):
     def weights():
         return [one["weight"] for one in client.list_naming_instance("web")["hosts"]]
 
     monkeypatch.syspath_prepend(TOOLS / "nacos-python-1")
     from nacos import NacosClient
 
-    members = cluster(servers, 3, "--protocol-rules", rules)
+    members = cluster(servers, 3)
     client, other = (NacosClient(member.nacos, logDir=str(tmp_path)) for member in members[:2])
     instance = "web", "127.0.0.1", 1
     client.add_naming_instance(*instance, weight=3)

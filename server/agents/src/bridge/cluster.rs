@@ -6,11 +6,9 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use quorate::ErrorCode;
 use quorate_mapping::consul::NODES;
-use quorate_mapping::nacos::Rules;
 use quorate_proto::{convert, v1};
 use quorate_server_admin::Admin;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 use quorate_server_cli::admin::query;
 use quorate_server_cli::{denial, failure};
 use quorate_types::ServiceKey;
@@ -76,32 +74,15 @@ impl<'a> Cluster<'a> {
         let mut connection = self.bridge.context.connection_for_keys().await;
         let turn = self.turn.replace(self.turn.get() + 1) % connection.endpoints.len().max(1);
         connection.endpoints.rotate_left(turn);
+        // The request only finds a server that responds.
         let request = |server: Admin| async move {
-            let response = server.cluster_version(v1::ClusterVersionRequest {}).await?;
-            Ok((server, response.cluster_version))
+            server.cluster_version(v1::ClusterVersionRequest {}).await?;
+            Ok(server)
         };
         let response = Box::pin(query(&connection, request)).await;
-        let (server, found) =
-            response.map_err(|why| Trouble::Unavailable(format!("Quorate: {why}")))?;
-        // An earlier server matches no instance with the selector for local ones.
-        if found < version::LINKS {
-            return Err(Trouble::Unavailable(format!(
-                "a bridge needs cluster version {}, and Quorate has {found}; see 'quorate cluster-version'",
-                version::LINKS
-            )));
-        }
+        let server = response.map_err(|why| Trouble::Unavailable(format!("Quorate: {why}")))?;
         self.server.replace(Some(server.clone()));
         Ok(server)
-    }
-
-    /// The cluster's `--protocol-rules`. It needs a quorum.
-    pub(super) async fn rules(&self) -> Result<Rules, Trouble> {
-        let status = self.call(|server| server.standby_status(v1::StandbyStatusRequest::default()));
-        let status = status.await?.unwrap_or_default();
-        Ok(Rules::from_wire(
-            status.has_current_protocol_rules,
-            status.has_exact_protocol_rules,
-        ))
     }
 
     async fn services(&self) -> Result<BTreeSet<String>, Trouble> {

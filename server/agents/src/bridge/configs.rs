@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use quorate::kv::RangeOptions;
 use quorate_documents::state::number;
 use quorate_mapping::nacos::config::publication;
-use quorate_proto::v1::{self, ConfigFormat, ConfigVersionState};
+use quorate_proto::v1::{self, ConfigVersionState};
 use quorate_server_cli::failure;
 
 use super::Bridge;
@@ -166,23 +166,12 @@ impl Configs<'_> {
 
     /// Returns the new version.
     async fn publish(&self, config: &Config, content: &str, version: u64) -> Result<u64, Trouble> {
-        let (name, rules) = (config.name(), self.cluster.rules().await?);
+        let name = config.name();
         let fields = self.nacos.fields(config).await?;
-        let document = publication(rules, &config.id, content.to_owned(), fields);
+        let document = publication(&config.id, content.to_owned(), fields);
         let mut document =
             document.map_err(|error| Trouble::Rejected(0, error.message().to_owned()))?;
         (document.document, document.if_version) = (self.cluster.key(&name), Some(version));
-        match self.send(&name, document.clone()).await {
-            // A server of cluster version 5 rejects a content that is invalid in its format.
-            Err(Trouble::Rejected(..)) if version == 0 => {
-                document.format = ConfigFormat::Text.into();
-                self.send(&name, document).await
-            }
-            result => result,
-        }
-    }
-
-    async fn send(&self, name: &str, document: v1::ConfigPublication) -> Result<u64, Trouble> {
         let request = v1::PublishConfigRequest {
             documents: vec![document],
             signature: Some(v1::Signature {

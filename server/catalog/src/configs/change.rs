@@ -224,8 +224,7 @@ impl Change<'_> {
         let key = self.key;
         if !self.document.grays.is_empty() {
             return Err(rejected(format!(
-                "{key} has no release, but a gray version; publish its content, and then stop it ({})",
-                gray::LEGACY_HINT
+                "{key} has no release, but a gray version; publish its content, and then stop it"
             )));
         }
         let rollout = active_release(&self.document).and_then(|release| release.rollout.as_ref());

@@ -8,15 +8,12 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::publish::{is_identical, next_version};
 use super::store::{self, Editor, without_body};
-use super::{Request, foreign, invalid, rejected, release};
+use super::{Request, invalid, rejected, release};
 
 /// Maximum number of gray versions of one document, as in Nacos.
 const MAX_GRAYS: usize = 10;
 /// Maximum size of a gray version's tag, or of all its addresses together.
 const MAX_RULE_BYTES: usize = 20 << 10;
-
-/// Ends the refusals of actions that work where a beta is a release.
-pub(super) const LEGACY_HINT: &str = "a beta is a release only with --protocol-rules legacy";
 
 pub(super) fn publish(
     editor: &mut Editor<'_>,
@@ -24,7 +21,6 @@ pub(super) fn publish(
     (publication, gray): (&ConfigPublication, &ConfigGray),
     request: &Request<'_>,
 ) -> Result<ConfigChange, Error> {
-    foreign::require_version(request, "a gray version")?;
     release::require_no_release(key, &document)?;
     let rule = gray.addresses.join(",") + &gray.tag;
     if gray.tag.is_empty() == gray.addresses.is_empty()
@@ -69,7 +65,7 @@ pub(super) fn publish(
     stop(editor, key, &mut document, |number| number == old.number);
     if document.grays.len() >= MAX_GRAYS {
         return Err(invalid(format!(
-            "{key} has {MAX_GRAYS} gray versions, which is the limit; stop one ({LEGACY_HINT})"
+            "{key} has {MAX_GRAYS} gray versions, which is the limit; stop one"
         )));
     }
     document.last_version += 1;

@@ -51,8 +51,7 @@ pub(super) fn start(
     }
     if !document.grays.is_empty() {
         return Err(rejected(format!(
-            "{key} has a gray version from Nacos's API, whose listeners no step would reach; stop it with 'quorate config abort' ({})",
-            super::gray::LEGACY_HINT
+            "{key} has a gray version from Nacos's API, whose listeners no step would reach; stop it with 'quorate config abort'"
         )));
     }
     let needs_listeners = group.as_ref().is_none_or(|group| !group.is_unjudged);

@@ -17,7 +17,7 @@ use std::time::Duration;
 use axum::Router;
 use clap::{Arg, Args};
 use quorate_mapping::invalid;
-use quorate_mapping::nacos::{Rules, host, names};
+use quorate_mapping::nacos::{host, names};
 use quorate_proto::v1;
 use quorate_server_api::http::for_browsers;
 use quorate_server_api::{FrontEnd, Host, Methods, WriteMetrics};
@@ -28,7 +28,7 @@ use quorate_server_catalog::Catalog;
 use quorate_server_catalog::catalog::NACOS_AUTHOR;
 use quorate_server_config::{Config, FrontEndPort, FrontEndSettings, ListenAddress};
 use quorate_server_service::{Service, Trusted, list_clients};
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
+use quorate_types::{Error, ErrorCode};
 use tokio::sync::watch;
 
 /// The ports' names in the ready file and the banner. The first is also the stage in `policy explain`.
@@ -70,12 +70,6 @@ struct Api {
     settings_changes: watch::Sender<()>,
     lists: lists::Cache,
     contents: configs::Cache,
-}
-
-impl Api {
-    fn rules(&self) -> Rules {
-        self.service.protocol_rules()
-    }
 }
 
 impl FrontEnd for Nacos {
@@ -197,21 +191,6 @@ fn signature(why: &str) -> Option<v1::Signature> {
         why: why.to_owned(),
         ..Default::default()
     })
-}
-
-/// Adds to a refusal how the legacy rules treat the request.
-fn with_legacy_hint(error: &Error, difference: &str) -> Error {
-    Error::new(error.code(), legacy_hint(error.message(), difference))
-}
-
-fn legacy_hint(message: &str, difference: &str) -> String {
-    format!("{message} (with --protocol-rules legacy, {difference})")
-}
-
-/// The difference for [`legacy_hint`], if the legacy rules take this id for another namespace.
-fn namespace_difference(rules: Rules, id: &str) -> Option<&'static str> {
-    (id == DEFAULT_NAMESPACE && rules.separates_default_namespace())
-        .then_some("the namespace id 'default' means 'public'")
 }
 
 fn failed(error: ServiceError) -> Error {

@@ -12,7 +12,6 @@ use quorate_documents::{format_name, format_named};
 use quorate_proto::v1::{ConfigForeign, ConfigFormat, ConfigPublication, ConfigVersion};
 use quorate_types::{Error, ServiceKey};
 
-use super::Rules;
 use super::names::{self, DEFAULT_GROUP, Name};
 use crate::invalid;
 use crate::name::{escape, unescape};
@@ -72,7 +71,7 @@ pub fn fields_of(version: &ConfigVersion) -> Fields {
 ///
 /// # Errors
 /// `InvalidArgument` for a name that is valid neither in Nacos nor in Quorate.
-pub fn key(rules: Rules, name: &Name) -> Result<ServiceKey, Error> {
+pub fn key(name: &Name) -> Result<ServiceKey, Error> {
     let is_word = |text: &str, max| {
         // In an export, dots alone would name another folder.
         !["", ".", ".."].contains(&text)
@@ -81,7 +80,7 @@ pub fn key(rules: Rules, name: &Name) -> Result<ServiceKey, Error> {
                 .chars()
                 .all(|c| c.is_alphanumeric() || "_-.:".contains(c))
     };
-    let (namespace, whole) = (names::namespace(rules, &name.namespace), whole(name));
+    let (namespace, whole) = (names::namespace(&name.namespace), whole(name));
     if is_word(&name.name, MAX_DATA_ID) && is_word(&name.group, MAX_GROUP) {
         return ServiceKey::new(&namespace, &escape(&whole));
     }
@@ -103,19 +102,14 @@ fn whole(name: &Name) -> String {
 
 /// The reverse of [`key`]. `namespace` is the id as the client has spelled it, and `version` one with its body.
 #[must_use]
-pub fn name_of(
-    rules: Rules,
-    namespace: &str,
-    stored: &ServiceKey,
-    version: &ConfigVersion,
-) -> Name {
+pub fn name_of(namespace: &str, stored: &ServiceKey, version: &ConfigVersion) -> Name {
     let full = version
         .body
         .as_ref()
         .and_then(|body| body.attributes.get(FULL_NAME));
-    let named = |whole: &str| Name::new(rules, namespace, "", whole);
+    let named = |whole: &str| Name::new(namespace, "", whole);
     Some(full.map_or_else(|| named(&unescape(stored.name())), |full| named(full)))
-        .filter(|name| key(rules, name).is_ok_and(|key| key.name() == stored.name()))
+        .filter(|name| key(name).is_ok_and(|key| key.name() == stored.name()))
         .unwrap_or_else(|| named(stored.name()))
 }
 
@@ -130,12 +124,11 @@ pub fn id(key: &ServiceKey) -> u64 {
 /// # Errors
 /// As [`key`].
 pub fn publication(
-    rules: Rules,
     name: &Name,
     content: String,
     mut fields: Fields,
 ) -> Result<ConfigPublication, Error> {
-    let key = key(rules, name)?;
+    let key = key(name)?;
     for field in FIELDS
         .into_iter()
         .filter(|field| ![APP, TAGS].contains(field))
@@ -148,10 +141,7 @@ pub fn publication(
         .ok()
         .filter(|format| ![ConfigFormat::Text, ConfigFormat::Env].contains(format));
     if !TYPES.contains(&kind.as_str()) {
-        match rules.defaults_to_text_type() {
-            true => "text".clone_into(kind),
-            false => kind.clear(),
-        }
+        "text".clone_into(kind);
     }
     if ![key.name(), &*unescape(key.name())].contains(&&*whole(name)) {
         fields.insert(FULL_NAME, name.grouped());

@@ -7,5 +7,3 @@ pub mod settings;
 #[cfg(test)]
 mod tests;
 pub mod update;
-
-pub use quorate_protocol_rules::Rules;

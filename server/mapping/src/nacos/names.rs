@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
 
-use super::Rules;
 use crate::invalid;
 use crate::name::{escape, unescape};
 
@@ -30,7 +29,6 @@ pub struct Name {
     pub group: String,
     /// The `serviceName` or `dataId`, without the group.
     pub name: String,
-    rules: Rules,
 }
 
 fn is_word(text: &str, punctuation: &str, max: usize) -> bool {
@@ -40,10 +38,10 @@ fn is_word(text: &str, punctuation: &str, max: usize) -> bool {
 
 /// Quorate's namespace for an id in Nacos.
 #[must_use]
-pub fn namespace(rules: Rules, id: &str) -> Cow<'_, str> {
+pub fn namespace(id: &str) -> Cow<'_, str> {
     match id {
         "" | PUBLIC => DEFAULT_NAMESPACE.into(),
-        DEFAULT_NAMESPACE if rules.separates_default_namespace() => NAMED_DEFAULT.into(),
+        DEFAULT_NAMESPACE => NAMED_DEFAULT.into(),
         _ if is_word(id, "_-", MAX_NAMESPACE) => escape(id),
         _ => id.into(),
     }
@@ -51,13 +49,13 @@ pub fn namespace(rules: Rules, id: &str) -> Cow<'_, str> {
 
 /// The reverse of [`namespace`].
 #[must_use]
-pub fn namespace_id(rules: Rules, stored: &str) -> Cow<'_, str> {
+pub fn namespace_id(stored: &str) -> Cow<'_, str> {
     let id = match stored {
         DEFAULT_NAMESPACE => PUBLIC.into(),
         NAMED_DEFAULT => DEFAULT_NAMESPACE.into(),
         _ => unescape(stored),
     };
-    if namespace(rules, &id) == stored {
+    if namespace(&id) == stored {
         id
     } else {
         stored.into()
@@ -67,7 +65,7 @@ pub fn namespace_id(rules: Rules, stored: &str) -> Cow<'_, str> {
 impl Name {
     /// `name` may have the group in it.
     #[must_use]
-    pub fn new(rules: Rules, namespace: &str, group: &str, name: &str) -> Self {
+    pub fn new(namespace: &str, group: &str, name: &str) -> Self {
         let (group, name) = name.split_once(SEPARATOR).unwrap_or((group, name));
         let group = if group.is_empty() {
             DEFAULT_GROUP
@@ -78,16 +76,15 @@ impl Name {
             namespace: namespace.to_owned(),
             group: group.to_owned(),
             name: name.to_owned(),
-            rules,
         }
     }
 
     /// The reverse of [`key`](Self::key): `stored` is Quorate's name, and `namespace` the id in Nacos.
     #[must_use]
-    pub fn of_stored(rules: Rules, namespace: &str, stored: &str) -> Self {
-        Some(Self::new(rules, namespace, "", &unescape(stored)))
+    pub fn of_stored(namespace: &str, stored: &str) -> Self {
+        Some(Self::new(namespace, "", &unescape(stored)))
             .filter(Self::is_valid_in_nacos)
-            .unwrap_or_else(|| Self::new(rules, namespace, "", stored))
+            .unwrap_or_else(|| Self::new(namespace, "", stored))
     }
 
     /// `GROUP@@NAME`, also in the default group.
@@ -128,7 +125,7 @@ impl Name {
         } else {
             Cow::Borrowed(&*whole)
         };
-        ServiceKey::new(&namespace(self.rules, &self.namespace), &stored)
+        ServiceKey::new(&namespace(&self.namespace), &stored)
             .map_err(|error| invalid(error.message().replacen("service name", "the name", 1)))
     }
 
@@ -177,12 +174,12 @@ mod tests {
             ".env",
             "größe",
         ] {
-            let name = Name::new(Rules::Current, "-dev", "", text);
+            let name = Name::new("-dev", "", text);
             let key = name.key().unwrap();
-            let id = namespace_id(Rules::Current, key.namespace());
-            assert_eq!(Name::of_stored(Rules::Current, &id, key.name()), name);
+            let id = namespace_id(key.namespace());
+            assert_eq!(Name::of_stored(&id, key.name()), name);
         }
-        let key = |text: &str| Name::new(Rules::Current, "", "", text).key();
+        let key = |text: &str| Name::new("", "", text).key();
         assert_ne!(
             key(&"a".repeat(511)).unwrap(),
             key(&"a".repeat(512)).unwrap()
@@ -203,20 +200,12 @@ mod tests {
     #[test]
     fn a_name_of_another_protocol_is_listed_in_a_form_that_finds_it() {
         let stored = escape("Cart Service");
-        assert_eq!(
-            Name::of_stored(Rules::Current, "", &stored)
-                .key()
-                .unwrap()
-                .name(),
-            stored
-        );
+        assert_eq!(Name::of_stored("", &stored).key().unwrap().name(), stored);
     }
 
     #[test]
-    fn only_legacy_rules_take_default_for_public() {
-        for (rules, id) in [(Rules::Current, "default"), (Rules::Legacy, PUBLIC)] {
-            assert_eq!(namespace_id(rules, &namespace(rules, "default")), id);
-            assert_eq!(namespace(rules, ""), namespace(rules, PUBLIC));
-        }
+    fn the_id_default_is_not_the_public_namespace() {
+        assert_eq!(namespace_id(&namespace("default")), "default");
+        assert_eq!(namespace_id(&namespace("")), PUBLIC);
     }
 }

@@ -4,7 +4,6 @@ use quorate_proto::v1::{AddressUpdate, probe};
 use quorate_types::Instance;
 use serde_json::{Value, json};
 
-use super::Rules;
 use super::host::{self, BEAT_INTERVAL, BEAT_TIMEOUT, Host, Kind, Shown};
 use super::settings::Settings;
 use super::update::{Change, Edit};
@@ -77,23 +76,23 @@ fn a_partial_update_keeps_what_a_whole_one_resets() {
         ..Change::default()
     };
     let mut update = AddressUpdate::default();
-    let mut after = |change: Change, rules| {
-        change.apply(rules, &mut update).unwrap();
+    let mut after = |change: Change| {
+        change.apply(&mut update).unwrap();
         (update.enabled, update.weight, update.version.is_some())
     };
-    assert_eq!(after(version(Edit::Add), Rules::Legacy), (None, None, true));
+    assert_eq!(after(version(Edit::Add)), (Some(true), Some(100), true));
     let out = Change {
         enabled: Some(false),
         weight: Some(3.0),
         metadata: None,
     };
-    assert_eq!(after(out, Rules::Current), (Some(false), Some(300), true));
+    assert_eq!(after(out), (Some(false), Some(300), true));
     assert_eq!(
-        after(version(Edit::Remove), Rules::Current),
+        after(version(Edit::Remove)),
         (Some(false), Some(300), false)
     );
     assert_eq!(
-        after(version(Edit::Replace).or_defaults(), Rules::Current),
+        after(version(Edit::Replace).or_defaults()),
         (Some(true), Some(100), true)
     );
 }

@@ -4,7 +4,6 @@ use quorate_proto::v1::AddressUpdate;
 use quorate_types::Error;
 use quorate_types::instance::check_metadata;
 
-use super::Rules;
 use super::host::{self, EXACT_WEIGHT};
 use crate::instance::{Metadata, label};
 
@@ -35,17 +34,9 @@ impl Change {
         }
     }
 
-    pub fn apply(&self, rules: Rules, update: &mut AddressUpdate) -> Result<(), Error> {
+    pub fn apply(&self, update: &mut AddressUpdate) -> Result<(), Error> {
         // In Nacos, even a partial first update starts from the defaults, and not from the registration.
-        let has_defaults = rules.updates_end_with_instance();
-        update.enabled = self
-            .enabled
-            .or(update.enabled)
-            .or(has_defaults.then_some(true));
-        if !has_defaults && self.enabled == Some(false) {
-            // An override hides the instance, and its own status counts again after that.
-            update.enabled = None;
-        }
+        update.enabled = self.enabled.or(update.enabled).or(Some(true));
         let entries = &mut update.metadata.get_or_insert_default().entries;
         let old_weight = entries
             .remove(EXACT_WEIGHT)
@@ -56,9 +47,9 @@ impl Change {
             Some((Edit::Remove, given)) => entries.retain(|key, _| !given.contains_key(key)),
             None => {}
         }
-        let weight = self.weight.or(old_weight).or(has_defaults.then_some(1.0));
-        entries.extend(weight.map(|weight| (EXACT_WEIGHT.to_owned(), weight.to_string())));
-        update.weight = weight.map(|weight| host::weight(weight).into());
+        let weight = self.weight.or(old_weight).unwrap_or(1.0);
+        entries.insert(EXACT_WEIGHT.to_owned(), weight.to_string());
+        update.weight = Some(host::weight(weight).into());
         update.version = entries
             .contains_key("version")
             .then(|| label(entries, "version"));

@@ -7,7 +7,6 @@ use quorate_documents::state::number;
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::configs::{self, Choice, Lineage};
 use quorate_server_node::member::Member;
 use quorate_types::{Error, ServiceKey};
@@ -28,11 +27,6 @@ pub struct ConfigWatch {
 }
 
 impl Service {
-    /// Whether the cluster's version has gray versions, attributes and descriptions of namespaces.
-    pub fn has_config_extensions(&self) -> bool {
-        self.site().cluster_version() >= PROTOCOL_EXTENSIONS
-    }
-
     /// A document's record, also a deleted one's.
     pub fn local_config(
         &self,

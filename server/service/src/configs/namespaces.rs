@@ -6,7 +6,6 @@ use quorate_auth::ServiceRight::{ReadConfig, WriteConfig};
 use quorate_auth::all_services;
 use quorate_proto::v1;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::configs::namespaces::{self, NamespaceAction};
 use quorate_store::Catalog;
 use quorate_types::ServiceKey;
@@ -41,10 +40,6 @@ impl Service {
         let (admin, user) = self.admit_configs(caller).await?;
         let scope = all_services(ServiceKey::new(&given.namespace, "any")?.namespace());
         user.require_all(&scope, WriteConfig)?;
-        let member = &admin.member;
-        member
-            .require_version(PROTOCOL_EXTENSIONS, "descriptions of namespaces")
-            .await?;
         let signature = audit::signed(signature, &user);
         let plan = |catalog: Catalog| {
             let planned = namespaces::change(&catalog, action, &given, &signature);

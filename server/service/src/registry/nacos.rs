@@ -5,7 +5,6 @@ use quorate_auth::ServiceRight::{self, Discover, Operate};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::catalog::{self, NACOS_AUTHOR};
 use quorate_server_catalog::holder::Holder;
 use quorate_server_node::member::policy_census;
@@ -29,12 +28,6 @@ impl Service {
         permitted.require(service, right)?;
         let member = &admin.member;
         member.require_quorum().await?;
-        member
-            .require_version(
-                PROTOCOL_EXTENSIONS,
-                "Nacos's updates of instances and services",
-            )
-            .await?;
         let by = NACOS_AUTHOR.to_owned();
         let signature = audit::signed(
             Some(v1::Signature {

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::api::incomplete;
 use super::route::Route;
-use super::{Nacos, RULES, unchecked};
+use super::{Nacos, unchecked};
 use crate::bridge::registry::{Trouble, check_size};
 
 const PER_PAGE: usize = 50;
@@ -26,7 +26,7 @@ pub(in crate::bridge) struct Config {
 impl Config {
     /// The document's name.
     pub(in crate::bridge) fn name(&self) -> String {
-        let key = config::key(RULES, &self.id);
+        let key = config::key(&self.id);
         key.map_or_else(|_| unchecked(&self.id), |key| key.name().to_owned())
     }
 }
@@ -59,7 +59,7 @@ impl Nacos {
         for item in items {
             let text = |name: &str| item[name].as_str();
             let group = text("group").or(text("groupName")).unwrap_or_default();
-            let id = Name::new(RULES, "", group, text("dataId").unwrap_or_default());
+            let id = Name::new("", group, text("dataId").unwrap_or_default());
             if !self.covers(&id) {
                 continue;
             }

@@ -17,7 +17,6 @@ mod services;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use quorate_mapping::nacos::Rules;
 use quorate_mapping::nacos::names::{DEFAULT_GROUP, Name, namespace_id};
 
 use self::api::Api;
@@ -25,9 +24,6 @@ pub(super) use self::configs::Config;
 pub(super) use self::limits::CLIENT_EXPIRY;
 use super::Bridge;
 use super::http::Http;
-
-/// The rules for mapping names. The legacy rules give the same result for every name that they can store.
-const RULES: Rules = Rules::Current;
 
 pub(super) struct Nacos {
     api: Api,
@@ -51,7 +47,7 @@ impl Nacos {
         groups: Vec<String>,
     ) -> Self {
         Self {
-            api: Api::new(http, login, &namespace_id(RULES, bridge.namespace())),
+            api: Api::new(http, login, &namespace_id(bridge.namespace())),
             origin: bridge.origin.clone(),
             groups,
             names: RefCell::default(),
@@ -64,7 +60,7 @@ impl Nacos {
     /// Nacos's name of a service.
     fn name(&self, service: &str) -> Name {
         let listed = self.names.borrow().get(service).cloned();
-        listed.unwrap_or_else(|| Name::of_stored(RULES, "", service))
+        listed.unwrap_or_else(|| Name::of_stored("", service))
     }
 
     fn covers(&self, name: &Name) -> bool {

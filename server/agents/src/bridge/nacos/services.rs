@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use super::api::{incomplete, lacks_route};
 use super::route::Route;
-use super::{Nacos, RULES, stored};
+use super::{Nacos, stored};
 use crate::bridge::registry::{MAX_INSTANCES, MAX_SERVICES, Trouble, check_size};
 
 const SERVICES_PER_PAGE: usize = 500;
@@ -37,8 +37,7 @@ impl Subscriber {
     /// API v1 also lists the subscribers of the services whose names contain this one.
     fn is_of(&self, service: &Name) -> bool {
         let group = self.group_name.as_ref().unwrap_or(&service.group);
-        (self.service_name.as_ref())
-            .is_none_or(|name| Name::new(RULES, "", group, name) == *service)
+        (self.service_name.as_ref()).is_none_or(|name| Name::new("", group, name) == *service)
     }
 
     fn describe(self) -> String {
@@ -122,7 +121,7 @@ impl Nacos {
         let (all, is_complete) = pages.await?;
         let names = all
             .iter()
-            .map(|one| Name::new(RULES, "", &one.group_name, &one.name));
+            .map(|one| Name::new("", &one.group_name, &one.name));
         Ok((
             names.collect(),
             (!is_complete).then(|| incomplete("services")),
@@ -137,7 +136,7 @@ impl Nacos {
                 .api
                 .pages(query, SERVICES_PER_PAGE, check::<String>)
                 .await?;
-            names.extend(all.iter().map(|name| Name::new(RULES, "", group, name)));
+            names.extend(all.iter().map(|name| Name::new("", group, name)));
             check(&names)?;
             gap = gap.or((!is_complete).then(|| incomplete("services")));
         }
@@ -183,7 +182,7 @@ mod tests {
             (json!({}), true),
         ] {
             let one: Subscriber = from_value(listed).unwrap();
-            assert_eq!(one.is_of(&Name::new(RULES, "", "G", "order")), counts);
+            assert_eq!(one.is_of(&Name::new("", "G", "order")), counts);
         }
     }
 }

@@ -14,7 +14,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::OnceCell;
 
 use crate::names::Name;
-use crate::{Api, MAX_CACHE_BYTES, absent_if_probe, legacy_hint};
+use crate::{Api, MAX_CACHE_BYTES, absent_if_probe};
 
 /// How often a listener compares again while this member cannot read the configuration.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,27 +80,15 @@ fn no_leader() -> Error {
     )
 }
 
+/// For a read: `None` for an invalid name, which nothing has.
+pub(super) fn possible_key(name: &Name) -> Result<Option<ServiceKey>, Error> {
+    match config::key(name) {
+        Err(error) if name.name.is_empty() => Err(error),
+        key => Ok(key.ok()),
+    }
+}
+
 impl Api {
-    /// The message for a read that has found no configuration with this tag, which may be empty.
-    pub(super) fn absence(&self, tag: &str) -> String {
-        match !tag.trim().is_empty() && self.rules().selects_gray_by_request() {
-            true => legacy_hint(NO_CONFIG, "a read ignores its tag"),
-            false => NO_CONFIG.to_owned(),
-        }
-    }
-
-    pub(super) fn config_key(&self, name: &Name) -> Result<ServiceKey, Error> {
-        config::key(self.rules(), name)
-    }
-
-    /// For a read: `None` for an invalid name, which nothing has.
-    pub(super) fn possible_config_key(&self, name: &Name) -> Result<Option<ServiceKey>, Error> {
-        match self.config_key(name) {
-            Err(error) if name.name.is_empty() => Err(error),
-            key => Ok(key.ok()),
-        }
-    }
-
     async fn has_caught_up(&self) -> bool {
         let known = &self.contents.has_caught_up;
         if !known.load(Ordering::Relaxed) && Box::pin(self.service.catch_up()).await {
@@ -168,7 +156,7 @@ impl Api {
         name: &Name,
         listener: Option<&v1::ConfigListener>,
     ) -> Result<Option<Arc<Content>>, Error> {
-        let Some(key) = self.possible_config_key(name)? else {
+        let Some(key) = possible_key(name)? else {
             return Ok(None);
         };
         if !self.has_caught_up().await {
@@ -183,8 +171,7 @@ impl Api {
         absent_if_probe(found, &name.name)
     }
 
-    /// Reads like [`read`](Self::read), except that a request with a tag gets a gray version or nothing. Legacy rules
-    /// ignore the tag.
+    /// Reads like [`read`](Self::read), except that a request with a tag gets a gray version or nothing.
     pub(super) async fn read_tagged(
         &self,
         caller: &Caller,
@@ -192,7 +179,7 @@ impl Api {
         listener: Option<&v1::ConfigListener>,
         tag: &str,
     ) -> Result<Option<Arc<Content>>, Error> {
-        if tag.trim().is_empty() || !self.rules().selects_gray_by_request() {
+        if tag.trim().is_empty() {
             return self.read(caller, name, listener).await;
         }
         let mut listener = listener.cloned().unwrap_or_default();
@@ -213,7 +200,7 @@ impl Api {
         listener: Option<v1::ConfigListener>,
         md5: &str,
     ) -> Result<Option<Listener>, Error> {
-        let Some(key) = self.possible_config_key(name)? else {
+        let Some(key) = possible_key(name)? else {
             return Ok(None);
         };
         let watch = match self.service.watch_config(caller, &key, listener) {

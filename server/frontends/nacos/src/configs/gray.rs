@@ -1,7 +1,8 @@
-//! Betas and tags are gray versions. Under legacy rules, and before cluster version 6, they are paused releases.
+//! Betas and tags are gray versions.
 
 use axum::response::Response;
 use quorate_documents::state::{active_release, number};
+use quorate_mapping::nacos::config;
 use quorate_proto::v1::{self, ConfigAction, ConfigGray};
 use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, input};
@@ -9,11 +10,11 @@ use serde_json::{Value, json};
 
 use super::history;
 use super::routes::result;
+use crate::Api;
 use crate::http::request::Request;
 use crate::names::Name;
-use crate::{Api, invalid};
 
-/// In a gray version's signature, by which its release is recognized.
+/// In a gray version's signature.
 pub(super) const REASON: &str = "gray version";
 /// Nacos's name for the beta among the gray versions. A tag's is `tag_TAG`.
 const BETA: &str = "beta";
@@ -29,33 +30,8 @@ pub(super) fn rule(beta_ips: &str, tag: &str) -> Option<ConfigGray> {
     })
 }
 
-/// The paused release that stands for a gray version.
-pub(super) fn plan(
-    rule: ConfigGray,
-    document: &v1::ConfigDocument,
-) -> Result<v1::ConfigPlan, Error> {
-    if document.current.is_none() {
-        return Err(invalid(
-            "a gray version needs a configuration to differ from; publish that first",
-        ));
-    }
-    let selector = match &*rule.tag {
-        "" => String::new(),
-        tag if tag.contains([',', '=']) => return Err(invalid("a tag must not have ',' or '='")),
-        tag => format!("metadata.tag={tag}"),
-    };
-    Ok(v1::ConfigPlan {
-        target: Some(v1::ConfigTarget {
-            selector,
-            addresses: rule.addresses,
-        }),
-        paused: true,
-        ..Default::default()
-    })
-}
-
-/// The active release, if Nacos's API has started it.
-pub(super) fn release(document: &v1::ConfigDocument) -> Option<ConfigGray> {
+/// A gray version that is stored as a paused release, which data of release 0.5.0 and earlier may have.
+pub(super) fn stored_as_release(document: &v1::ConfigDocument) -> Option<ConfigGray> {
     let release = active_release(document)?;
     (release.version.as_ref()?.signature.as_ref()?.why == REASON).then(|| ConfigGray {
         tag: String::new(),
@@ -64,10 +40,10 @@ pub(super) fn release(document: &v1::ConfigDocument) -> Option<ConfigGray> {
     })
 }
 
-/// An empty tag finds the beta, and any tag a release.
+/// An empty tag finds the beta, and any tag one that is stored as a release.
 pub(super) fn find(document: &v1::ConfigDocument, tag: &str) -> Option<ConfigGray> {
     let gray = document.grays.iter().find(|gray| gray.tag == tag);
-    gray.cloned().or_else(|| release(document))
+    gray.cloned().or_else(|| stored_as_release(document))
 }
 
 impl Api {
@@ -78,7 +54,7 @@ impl Api {
         name: &Name,
         tag: &str,
     ) -> Result<(), Error> {
-        let key = self.config_key(name)?;
+        let key = config::key(name)?;
         let document = self.document(caller, &key).await?;
         let named = if tag == BETA {
             Some("")
@@ -102,7 +78,7 @@ impl Api {
 
 pub(super) async fn beta(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let (caller, name) = (&request.caller, request.name("dataId"));
-    let key = api.config_key(&name)?;
+    let key = config::key(&name)?;
     let Some(gray) = find(&api.document(caller, &key).await?, "") else {
         return match request.has_envelope() {
             true => Err(Error::new(

@@ -8,6 +8,7 @@ use quorate_server_service::Caller;
 use quorate_types::Error;
 use serde::Deserialize;
 
+use super::content::NO_CONFIG;
 use super::publish::Publication;
 use crate::grpc::Server;
 use crate::grpc::connection::{Connection, MAX_TOPICS, Topic};
@@ -48,10 +49,7 @@ impl Server {
         body: &[u8],
     ) -> Result<Members, Failure> {
         let fields: Fields = payload::parse(body)?;
-        let name = payload::name(
-            self.api.rules(),
-            [&fields.tenant, &fields.group, &fields.data_id],
-        );
+        let name = payload::name([&fields.tenant, &fields.group, &fields.data_id]);
         let tag = fields.tag.as_deref().unwrap_or_default();
         match class {
             "ConfigQueryRequest" => {
@@ -64,7 +62,7 @@ impl Server {
                         Failure(400, message) => Failure(500, message),
                         other => other,
                     });
-                let content = read?.ok_or_else(|| Failure(ABSENT, self.api.absence(tag)))?;
+                let content = read?.ok_or_else(|| Failure(ABSENT, NO_CONFIG.to_owned()))?;
                 // Python's client reports its new MD5 only after 5 minutes, so the read confirms the version.
                 if tag.is_empty()
                     && connection.follows(&Topic::Config(name.clone()))
@@ -153,7 +151,7 @@ impl Server {
         {
             tokio::task::coop::consume_budget().await;
             let (name, md5) = (
-                payload::name(self.api.rules(), [&one.tenant, &one.group, &one.data_id]),
+                payload::name([&one.tenant, &one.group, &one.data_id]),
                 one.md5.unwrap_or_default(),
             );
             if fields.listen == Some(false) {

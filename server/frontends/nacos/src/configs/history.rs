@@ -12,7 +12,7 @@ use super::search::{self, MAX_PAGE, summary};
 use crate::http::request::{Request, paged};
 use crate::http::unsupported;
 use crate::lists::page;
-use crate::{Api, Rules, failed, invalid};
+use crate::{Api, failed, invalid};
 
 /// The fields in `extInfo`, with their names there.
 const EXTRA: [(&str, &str); 6] = [
@@ -35,20 +35,13 @@ pub(super) async fn route(
         _ => return Err(unsupported()),
     }
     let wanted = v1::ListConfigVersionsRequest {
-        document: Some((&api.config_key(&request.name("dataId"))?).into()),
+        document: Some((&config::key(&request.name("dataId"))?).into()),
     };
     let stored = match Box::pin(api.service.list_config_versions(&request.caller, wanted)).await {
         Err(error) if error.code() == ErrorCode::NotFound => Default::default(),
         response => response.map_err(failed)?,
     };
-    // No earlier release had these routes.
-    let is_new = request.version == 2 || matches!(path, ["previous" | "detail"]);
-    let rules = if is_new { Rules::Current } else { api.rules() };
-    let all = entries(
-        rules,
-        &stored.document.unwrap_or_default(),
-        &stored.versions,
-    );
+    let all = entries(&stored.document.unwrap_or_default(), &stored.versions);
     let entry = match (path, request.number::<u64>("nid")?) {
         (["previous"], _) => all.into_iter().next(),
         (["detail"], None) => return Err(invalid("give the entry's id as 'nid'")),
@@ -66,13 +59,7 @@ pub(super) async fn route(
         (_, Some(id)) => all.into_iter().find(|one| one.id == id),
     };
     let why = "the history has no such entry; list it for those that are kept";
-    let entry = entry.ok_or_else(|| {
-        let error = Error::new(ErrorCode::NotFound, why);
-        match !is_new && rules.history_has_previous_content() {
-            true => crate::with_legacy_hint(&error, "every version is an entry"),
-            false => error,
-        }
-    })?;
+    let entry = entry.ok_or_else(|| Error::new(ErrorCode::NotFound, why))?;
     let mut one = described(api, request, &entry, true)?;
     if path == ["detail"] {
         let before = (entry.operation != "I").then(|| one.clone());
@@ -111,7 +98,7 @@ pub(super) fn described(
     with_content: bool,
 ) -> Result<Value, Error> {
     let name = request.name("dataId");
-    let key = api.config_key(&name)?;
+    let key = config::key(&name)?;
     let version = api
         .service
         .local_config_version(&request.caller, &key, entry.version)?;

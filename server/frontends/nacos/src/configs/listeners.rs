@@ -23,17 +23,10 @@ const MARGIN: Duration = Duration::from_millis(500);
 
 /// A request names no client, and a read must get the version that the long poll has compared. So all programs with one
 /// address and tag are one listener. Like the address that a gRPC client reports, a proxy's header grants no right.
-pub(super) fn listener(api: &Api, request: &Request<'_>) -> Option<v1::ConfigListener> {
-    let has_headers = api.rules().selects_gray_by_request();
-    let header = |name| {
-        if has_headers {
-            request.header(name)
-        } else {
-            ""
-        }
-    };
+pub(super) fn listener(request: &Request<'_>) -> Option<v1::ConfigListener> {
     let address = |name| {
-        header(name)
+        request
+            .header(name)
             .split(',')
             .next()?
             .trim()
@@ -48,7 +41,7 @@ pub(super) fn listener(api: &Api, request: &Request<'_>) -> Option<v1::ConfigLis
         host: host.to_string(),
         ..Default::default()
     };
-    let tag = header("vipserver-tag");
+    let tag = request.header("vipserver-tag");
     if !tag.is_empty() {
         listener.id += &format!("-{tag}");
         listener
@@ -75,12 +68,12 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
         tokio::task::coop::consume_budget().await;
         let (name, md5, line) = match Vec::from_iter(record.split('\u{2}'))[..] {
             [id, group, md5] | [id, group, md5, ""] => (
-                Name::new(api.rules(), "", group, id),
+                Name::new("", group, id),
                 md5,
                 format!("{id}\u{2}{group}\u{1}"),
             ),
             [id, group, md5, tenant] => (
-                Name::new(api.rules(), tenant, group, id),
+                Name::new(tenant, group, id),
                 md5,
                 format!("{id}\u{2}{group}\u{2}{tenant}\u{1}"),
             ),
@@ -88,9 +81,7 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
         };
         // Some clients write an absent MD5 as a word.
         let md5 = if md5.len() == 32 { md5 } else { "" };
-        if let Some(mut listener) =
-            api.listen(&request.caller, &name, listener(api, request), md5)?
-        {
+        if let Some(mut listener) = api.listen(&request.caller, &name, listener(request), md5)? {
             listener.watch.expect_return();
             if Box::pin(listener.has_news()).await {
                 changed.push_str(&line);
@@ -118,7 +109,7 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
 /// Each listener's host, with the MD5 that it has in force; empty if it has not confirmed one.
 pub(super) async fn list(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     let (caller, name) = (&request.caller, request.name("dataId"));
-    let key = api.config_key(&name)?;
+    let key = config::key(&name)?;
     let wanted = v1::ConfigStatusRequest {
         document: Some((&key).into()),
         limit: u32::MAX,

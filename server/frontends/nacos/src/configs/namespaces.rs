@@ -25,7 +25,7 @@ pub(super) async fn route(
     let id = request
         .get(&["customNamespaceId", "namespaceId", "namespace"])
         .trim();
-    let stored = names::namespace(api.rules(), id);
+    let stored = names::namespace(id);
     let data = match (method, path) {
         ("GET", ["check"]) => u8::from(is_described(api, request, &stored).await?).into(),
         ("GET", []) if request.get(&["checkNamespaceIdExist"]) == "true" => {
@@ -82,25 +82,13 @@ async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<bool, Erro
             .await
             .map(|_| true);
     }
-    // A namespace is usable without a description, and pipelines rely on the success of v1 and v3 for any valid id.
-    let is_optional = request.version != 2 && !api.rules().reports_existing_namespace();
-    ServiceKey::new(&names::namespace(api.rules(), id), "any")?;
-    if is_optional && !api.service.has_config_extensions() {
-        return Ok(true);
-    }
-    match change(api, request, NamespaceAction::Create, id).await {
-        Ok(false) if !is_optional && request.version == 1 => Ok(false),
-        Ok(false) if !is_optional => Err(invalid(format!(
+    let is_new = change(api, request, NamespaceAction::Create, id).await?;
+    if !is_new && request.version > 1 {
+        return Err(invalid(format!(
             "the namespace {id} exists; edit it with PUT"
-        ))),
-        Err(_) if is_optional && !api.rules().reports_unstored_namespace() => Ok(true),
-        Err(error) if is_optional && error.code() == ErrorCode::PermissionDenied => Ok(true),
-        Err(error) if request.version != 2 => Err(crate::with_legacy_hint(
-            &error,
-            "this succeeds and stores nothing",
-        )),
-        result => result.map(|_| true),
+        )));
     }
+    Ok(is_new)
 }
 
 async fn change(
@@ -110,7 +98,7 @@ async fn change(
     id: &str,
 ) -> Result<bool, Error> {
     let given = ConfigNamespace {
-        namespace: names::namespace(api.rules(), id).into_owned(),
+        namespace: names::namespace(id).into_owned(),
         display_name: request
             .get(&["namespaceName", "namespaceShowName"])
             .to_owned(),
@@ -164,10 +152,7 @@ async fn all(api: &Api, request: &Request<'_>) -> Result<BTreeMap<String, Value>
         all.entry(key.namespace()).or_default().0 += 1;
     }
     let shown = all.into_iter().map(|(stored, (count, name, description))| {
-        let (id, is_public) = (
-            names::namespace_id(api.rules(), stored),
-            stored == DEFAULT_NAMESPACE,
-        );
+        let (id, is_public) = (names::namespace_id(stored), stored == DEFAULT_NAMESPACE);
         let one = json!({
             "namespace": if is_public && request.version < 3 { "" } else { &*id },
             "namespaceShowName": if name.is_empty() { &*id } else { name },

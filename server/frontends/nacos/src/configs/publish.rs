@@ -7,7 +7,7 @@ use quorate_proto::v1::{self, ConfigAction, ConfigVersionState};
 use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::content::md5;
+use super::content::{md5, possible_key};
 use super::gray;
 use crate::names::Name;
 use crate::{Api, failed, signature};
@@ -75,7 +75,7 @@ impl Api {
         }
         let why = format!(
             "{} has secrets or inherits, so change it with 'quorate config publish' or in the console",
-            self.config_key(name)?
+            config::key(name)?
         );
         Err(Error::new(ErrorCode::FailedPrecondition, why))
     }
@@ -86,7 +86,7 @@ impl Api {
         name: &Name,
         given: Publication<'_>,
     ) -> Result<(), Error> {
-        let key = self.config_key(name)?;
+        let key = config::key(name)?;
         let document = self.document(caller, &key).await?;
         if self
             .is_served_already(caller, name, &document, given.content)
@@ -94,17 +94,9 @@ impl Api {
         {
             return Ok(());
         }
-        let (mut rule, mut plan) = (gray::rule(given.beta_ips, given.tag), None);
-        let completes_release = rule.is_none() && gray::release(&document).is_some();
-        if !self.rules().keeps_gray_versions() || !self.service.has_config_extensions() {
-            plan = rule
-                .take()
-                .map(|rule| gray::plan(rule, &document))
-                .transpose()?;
-        }
-        let mut publication =
-            config::publication(self.rules(), name, given.content.to_owned(), given.fields)?;
-        let is_strict = self.rules().rejects_repeated_swap();
+        let rule = gray::rule(given.beta_ips, given.tag);
+        let completes_release = rule.is_none() && gray::stored_as_release(&document).is_some();
+        let mut publication = config::publication(name, given.content.to_owned(), given.fields)?;
         if !given.cas_md5.is_empty() {
             let replaced = rule
                 .as_ref()
@@ -118,10 +110,8 @@ impl Api {
             if let Some(one) = &replaced {
                 known.push((one.number, self.md5_of(caller, &key, one.number)?));
             }
-            // A request may arrive twice. Without a document, any MD5 creates it.
-            let repeated = (!is_strict).then(|| md5(given.content));
-            let is_accepted = |md5: &str| md5 == given.cas_md5 || repeated.as_deref() == Some(md5);
-            if !known.is_empty() && !known.iter().any(|(_, md5)| is_accepted(md5)) {
+            // Without a document, any MD5 creates it.
+            if !known.is_empty() && !known.iter().any(|(_, md5)| md5 == given.cas_md5) {
                 return Err(cas_failed());
             }
             publication.if_version = Some(match rule {
@@ -141,12 +131,11 @@ impl Api {
                 .attributes
                 .insert(TYPE.to_owned(), config::fields_of(&current)[TYPE].clone());
         }
+        let is_gray = rule.is_some();
         foreign.gray = rule;
-        let is_gray = foreign.gray.is_some() || plan.is_some();
-        let expected = publication.if_version.filter(|_| is_strict);
+        let expected = publication.if_version;
         let request = v1::PublishConfigRequest {
             documents: vec![publication],
-            plan,
             signature: signature(if is_gray { gray::REASON } else { "" }),
             awaits_release: completes_release,
             ..Default::default()
@@ -190,7 +179,7 @@ impl Api {
         if !tag.is_empty() {
             return self.stop_gray(caller, name, tag).await;
         }
-        let Some(key) = self.possible_config_key(name)? else {
+        let Some(key) = possible_key(name)? else {
             return Ok(());
         };
         let document = self.document(caller, &key).await?;

@@ -61,9 +61,7 @@ async fn configs(
     is_admin: bool,
 ) -> Result<Response, Error> {
     // As with X-Forwarded-For: a beta for a proxy's own host must not reach all clients behind it.
-    if api.rules().selects_gray_by_request()
-        && request.header("x-real-ip").parse::<IpAddr>().is_ok()
-    {
+    if request.header("x-real-ip").parse::<IpAddr>().is_ok() {
         request.caller.source = None;
     }
     let (caller, name) = (&request.caller, request.name("dataId"));
@@ -91,10 +89,7 @@ async fn configs(
                 tag: request.get(&["tag"]),
             };
             match Box::pin(api.publish(caller, &name, publication)).await {
-                Err(error)
-                    if error.code() == ErrorCode::Conflict
-                        && api.rules().has_verbatim_config_errors() =>
-                {
+                Err(error) if error.code() == ErrorCode::Conflict => {
                     let status = StatusCode::INTERNAL_SERVER_ERROR;
                     Ok(verbatim_failure(
                         &request,
@@ -142,27 +137,24 @@ async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Respon
     let (name, shows_all) = (request.name("dataId"), request.get(&["show"]) == "all");
     let (listener, tag) = match is_admin || shows_all {
         true => (None, ""),
-        false => (listeners::listener(api, request), request.get(&["tag"])),
+        false => (listeners::listener(request), request.get(&["tag"])),
     };
     let Some(content) = api
         .read_tagged(&request.caller, &name, listener.as_ref(), tag)
         .await?
     else {
-        return if shows_all && request.version == 1 && api.rules().shows_absent_as_empty() {
-            Ok(().into_response())
-        } else if api.rules().has_verbatim_config_errors() {
-            Ok(verbatim_failure(
+        return Ok(match shows_all && request.version == 1 {
+            true => ().into_response(),
+            false => verbatim_failure(
                 request,
                 StatusCode::NOT_FOUND,
                 RESOURCE_NOT_FOUND,
                 NO_CONFIG,
-            ))
-        } else {
-            Err(Error::new(ErrorCode::NotFound, api.absence(tag)))
-        };
+            ),
+        });
     };
     if shows_all || request.version == 3 {
-        let key = api.config_key(&name)?;
+        let key = config::key(&name)?;
         return Ok(
             request.json(within_budget(|| search::detail(&name, &key, &content).to_string()).await)
         );

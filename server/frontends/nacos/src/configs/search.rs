@@ -85,7 +85,7 @@ impl Api {
         documents: Vec<(ServiceKey, u64)>,
         is_wanted: impl Fn(&Name, &Fields, &str) -> bool,
     ) -> Result<Vec<Found>, Error> {
-        let (rules, mut found) = (self.rules(), Vec::new());
+        let mut found = Vec::new();
         for (key, number) in documents {
             tokio::task::coop::consume_budget().await;
             let version = match self.service.local_config_version(caller, &key, number) {
@@ -93,8 +93,8 @@ impl Api {
                 Err(error) if error.code() == ErrorCode::NotFound => continue,
                 version => version?,
             };
-            let own = names::namespace_id(rules, key.namespace());
-            let name = config::name_of(rules, namespace.unwrap_or(&own), &key, &version);
+            let own = names::namespace_id(key.namespace());
+            let name = config::name_of(namespace.unwrap_or(&own), &key, &version);
             let mut fields = config::fields_of(&version);
             if !key.name().contains('/')
                 && is_wanted(&name, &fields, &version.body.unwrap_or_default().content)
@@ -133,7 +133,7 @@ pub(super) async fn selected(
 ) -> Result<(Vec<Found>, bool), Error> {
     let (caller, namespace) = (&request.caller, request.namespace());
     let (documents, is_partial) = api
-        .current_documents(caller, &names::namespace(api.rules(), namespace))
+        .current_documents(caller, &names::namespace(namespace))
         .await?;
     let [tags, types] = [["config_tags", TAGS], ["types", TYPE]]
         .map(|names| HashSet::<&str>::from_iter(input::list(request.get(&names))));
@@ -142,18 +142,13 @@ pub(super) async fn selected(
         request.group(),
         request.get(&["config_detail", "configDetail"]),
     );
-    let requires_field = api.rules().search_requires_field();
     let is_wanted = |name: &Name, fields: &Fields, content: &str| {
         let field = |name: &str| fields.get(name).map_or("", String::as_str);
-        // Earlier releases stored neither field, and ignored its filter.
-        let is_unknown = |name| !requires_field && field(name).is_empty();
         matches(group, &name.group)
             && matches(data_id, &name.name)
-            && (app.is_empty() || is_unknown(APP) || app == field(APP))
+            && (app.is_empty() || app == field(APP))
             && (types.is_empty() || types.contains(field(TYPE)))
-            && (tags.is_empty()
-                || is_unknown(TAGS)
-                || input::list(field(TAGS)).any(|tag| tags.contains(tag)))
+            && (tags.is_empty() || input::list(field(TAGS)).any(|tag| tags.contains(tag)))
             && matches(text, content)
     };
     Ok((

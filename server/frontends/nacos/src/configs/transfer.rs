@@ -77,12 +77,12 @@ async fn items(
 }
 
 pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (ids, is_as_nacos) = (search::ids(request)?, api.rules().exports_as_nacos());
+    let ids = search::ids(request)?;
     let (found, is_partial) = match ids.is_empty() {
         true => search::selected(api, request).await?,
         false => (api.configs_by_id(&request.caller, &ids).await?, true),
     };
-    if found.is_empty() && (is_partial || !is_as_nacos) {
+    if found.is_empty() && is_partial {
         let why = "no configuration matches; check the namespace, and the user's right read-config";
         return Err(Error::new(ErrorCode::NotFound, why));
     }
@@ -95,7 +95,7 @@ pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response,
         ));
     }
     let items = items(api, &request.caller, found, true).await?;
-    let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true" && is_as_nacos;
+    let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true";
     let zip = away(move || {
         let files = export::write(
             items.into_iter().map(|(_, item)| item).collect(),
@@ -181,7 +181,7 @@ async fn store(
     items: Vec<Item>,
     reason: &str,
 ) -> Result<Value, Error> {
-    let (caller, rules) = (&request.caller, api.rules());
+    let caller = &request.caller;
     let policy = request.get(&["policy"]).to_ascii_uppercase();
     if !["", "ABORT", "SKIP", "OVERWRITE"].contains(&&*policy) {
         return Err(invalid("the policy must be ABORT, SKIP or OVERWRITE"));
@@ -190,8 +190,8 @@ async fn store(
     let (mut publications, mut skipped, mut conflict) = (Vec::new(), Vec::new(), None);
     for item in items {
         tokio::task::coop::consume_budget().await;
-        let name = Name::new(rules, request.namespace(), &item.group, &item.data_id);
-        let key = api.config_key(&name).map_err(|error| {
+        let name = Name::new(request.namespace(), &item.group, &item.data_id);
+        let key = config::key(&name).map_err(|error| {
             invalid(format!(
                 "{:.200}/{:.300}: {}",
                 item.group,
@@ -207,12 +207,6 @@ async fn store(
         if conflict.is_some() || (exists && policy == "SKIP") {
             skipped.push(named);
         } else if exists && policy != "OVERWRITE" {
-            if !rules.imports_until_conflict() {
-                let why = format!(
-                    "{key} exists, so nothing is imported; pass the policy SKIP or OVERWRITE"
-                );
-                return Err(Error::new(ErrorCode::Conflict, why));
-            }
             conflict = Some(named);
         } else if api
             .is_served_already(caller, &name, &document, &item.content)
@@ -223,7 +217,7 @@ async fn store(
             api.require_write(caller, &key)?;
             publications.push(v1::ConfigPublication {
                 if_version: (policy != "OVERWRITE").then_some(0),
-                ..config::publication(rules, &name, item.content, item.fields)?
+                ..config::publication(&name, item.content, item.fields)?
             });
         }
     }

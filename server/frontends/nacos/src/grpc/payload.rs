@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::host::Host;
+use crate::invalid;
 use crate::names::Name;
-use crate::{Rules, invalid};
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Payload {
@@ -61,9 +61,9 @@ pub(crate) struct Fields {
     pub(crate) page_size: Option<usize>,
 }
 
-pub(crate) fn name(rules: Rules, parts: [&Option<String>; 3]) -> Name {
+pub(crate) fn name(parts: [&Option<String>; 3]) -> Name {
     let [namespace, group, name] = parts.map(|part| part.as_deref().unwrap_or_default());
-    Name::new(rules, namespace, group, name)
+    Name::new(namespace, group, name)
 }
 
 pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
@@ -71,11 +71,8 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
 }
 
 impl Fields {
-    pub(crate) fn service(&self, rules: Rules) -> Name {
-        name(
-            rules,
-            [&self.namespace, &self.group_name, &self.service_name],
-        )
+    pub(crate) fn service(&self) -> Name {
+        name([&self.namespace, &self.group_name, &self.service_name])
     }
 }
 

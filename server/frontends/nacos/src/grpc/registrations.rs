@@ -98,11 +98,9 @@ impl Task {
         }
     }
 
-    /// Handles the end of the connection. Instances that stay wait for their client to register them again.
+    /// Handles the end of the connection. If this member stops, the instances stay for their client to register them elsewhere.
     async fn close(&mut self) -> Result<(), Error> {
-        if self.api.rules().deregisters_on_disconnect()
-            && !self.api.server.stopping().is_cancelled()
-        {
+        if !self.api.server.stopping().is_cancelled() {
             for service in std::mem::take(&mut self.instances).into_keys() {
                 self.session.replace(&service, &[]).await?;
             }

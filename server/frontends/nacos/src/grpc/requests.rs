@@ -112,9 +112,7 @@ impl Server {
             } else {
                 &fields.namespace
             };
-            let id = namespace.as_deref().unwrap_or_default();
-            let difference = crate::namespace_difference(self.api.rules(), id);
-            let namespace = names::namespace(self.api.rules(), id);
+            let namespace = names::namespace(namespace.as_deref().unwrap_or_default());
             let mut headers = request.metadata.headers.iter();
             set_token(
                 &mut caller,
@@ -129,26 +127,16 @@ impl Server {
                 .identify(&caller, None)
                 .await
                 .map_err(unidentified)?;
-            let result = match is_config {
+            match is_config {
                 true => {
                     Box::pin(self.config(class, &connection, &caller, &request.body.value)).await
                 }
-                false => Box::pin(self.naming(
-                    class,
-                    &connection,
-                    &caller,
-                    fields.service(self.api.rules()),
-                    fields,
-                ))
-                .await
-                .map_err(Failure::from),
-            };
-            result.map_err(|failure| match (failure.0, difference) {
-                (code @ (ABSENT | 403), Some(difference)) => {
-                    Failure(code, crate::legacy_hint(&failure.1, difference))
+                false => {
+                    Box::pin(self.naming(class, &connection, &caller, fields.service(), fields))
+                        .await
+                        .map_err(Failure::from)
                 }
-                _ => failure,
-            })
+            }
         };
         let (members, code) = match result.await {
             Ok(members) => (

@@ -60,7 +60,7 @@ impl Subscription {
             api: Arc::clone(api),
             clock: Arc::clone(&connection.clock),
             consumer: Arc::clone(&connection.consumer),
-            ignores_empty_lists: !connection.is_java && !api.rules().pushes_empty_lists(),
+            ignores_empty_lists: !connection.is_java,
             settings_changes: api.settings_changes.subscribe(),
             sent: None,
             repeat_at: Some(Instant::now() + REPEAT_AFTER),

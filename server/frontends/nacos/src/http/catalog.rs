@@ -75,9 +75,7 @@ async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
     let [group, name] = ["groupNameParam", "serviceNameParam"]
         .map(|name| format!("*{}*", request.get(&[name]).replace(".*", "*")));
     all.retain(|one| names::matches(&group, &one.group) && names::matches(&name, &one.name));
-    let has_default_group =
-        !api.rules().lists_all_groups() && request.get(&["groupNameParam"]).is_empty();
-    if request.version == 3 && (has_default_group || !request.group().is_empty()) {
+    if request.version == 3 && !request.group().is_empty() {
         let group = request.name("serviceName").group;
         all.retain(|one| one.group == group);
     }

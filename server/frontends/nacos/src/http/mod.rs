@@ -24,7 +24,7 @@ use quorate_types::{Error, ErrorCode};
 use serde_json::{Value, json};
 
 use self::request::Request;
-use crate::{Api, configs, namespace_difference, unidentified, with_legacy_hint};
+use crate::{Api, configs, unidentified};
 
 pub(crate) const MAX_MESSAGE: usize = 1_024;
 pub(crate) const JSON: [(http::HeaderName, &str); 1] =
@@ -68,7 +68,7 @@ pub(crate) async fn handle(
             &api,
             parts.method.as_str(),
             &path,
-            Request::read(&parts, body, version, api.rules()).await?,
+            Request::read(&parts, body, version).await?,
         )
         .await
     };
@@ -119,8 +119,7 @@ async fn route(
     }
     let is_beat = path.last() == Some(&"beat") || request.get(&["heartBeat"]) == "true";
     request.identify(api, is_beat).await?;
-    let difference = namespace_difference(api.rules(), request.namespace());
-    let response = match path {
+    match path {
         ["v1" | "v2", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
             Box::pin(naming::route(api, method, rest, &request, false)).await
         }
@@ -128,14 +127,7 @@ async fn route(
             Box::pin(naming::route(api, method, rest, &request, true)).await
         }
         _ => Box::pin(configs::routes::route(api, method, path, request)).await,
-    };
-    response.map_err(|error| match (error.code(), difference) {
-        (
-            ErrorCode::NotFound | ErrorCode::PermissionDenied | ErrorCode::InvalidArgument,
-            Some(difference),
-        ) => with_legacy_hint(&error, difference),
-        _ => error,
-    })
+    }
 }
 
 async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {

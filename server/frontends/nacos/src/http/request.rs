@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{JSON, envelope, set_token};
 use crate::names::{self, Name};
-use crate::{Api, Rules, invalid, unidentified};
+use crate::{Api, invalid, unidentified};
 
 /// A document's largest content, URL-encoded.
 const MAX_FORM_BYTES: usize = 4 << 20;
@@ -31,16 +31,10 @@ pub(crate) struct Request<'a> {
     pub(crate) file: Option<Bytes>,
     /// The version of the API: 1, 2 or 3.
     pub(crate) version: u8,
-    rules: Rules,
 }
 
 impl<'a> Request<'a> {
-    pub(crate) async fn read(
-        parts: &'a Parts,
-        body: Body,
-        version: u8,
-        rules: Rules,
-    ) -> Result<Self, Error> {
+    pub(crate) async fn read(parts: &'a Parts, body: Body, version: u8) -> Result<Self, Error> {
         let mut request = Self {
             parts,
             parameters: Vec::new(),
@@ -48,7 +42,6 @@ impl<'a> Request<'a> {
             body: Some(body).into(),
             file: None,
             version,
-            rules,
         };
         request.add_parameters(parts.uri.query().unwrap_or_default().as_bytes());
         let kind = request.header(CONTENT_TYPE.as_str());
@@ -119,11 +112,7 @@ impl<'a> Request<'a> {
     pub(crate) async fn identify(&mut self, api: &Api, is_beat: bool) -> Result<(), Error> {
         let mut caller = std::mem::take(&mut self.caller);
         set_token(&mut caller, Some(self.get_or_header("accessToken")));
-        caller.namespace = Some(
-            names::namespace(self.rules, self.namespace())
-                .as_ref()
-                .into(),
-        );
+        caller.namespace = Some(names::namespace(self.namespace()).as_ref().into());
         if is_beat {
             caller.exempt();
         }
@@ -210,12 +199,7 @@ impl<'a> Request<'a> {
 
     /// `parameter` is `serviceName` or `dataId`.
     pub(crate) fn name(&self, parameter: &str) -> Name {
-        Name::new(
-            self.rules,
-            self.namespace(),
-            self.group(),
-            self.get(&[parameter]),
-        )
+        Name::new(self.namespace(), self.group(), self.get(&[parameter]))
     }
 
     /// The requested page number, counted from 1, and the page size.

@@ -1,4 +1,4 @@
-//! Finds the instance of a request that does not name its cluster. Nacos finds it by its address alone.
+//! Finds the instance of a request by its address alone, as Nacos does.
 
 use quorate_proto::{convert, v1};
 use quorate_server_catalog::catalog;
@@ -37,7 +37,7 @@ impl Api {
     ) -> Result<Option<u32>, Error> {
         Box::pin(self.infer_cluster(service, host)).await?;
         let ttl_ms = self.renew(caller, service, host.id()?).await?;
-        if ttl_ms.is_some() || (host.names_cluster() && !self.rules().ignores_wrong_cluster()) {
+        if ttl_ms.is_some() {
             return Ok(ttl_ms);
         }
         let address = host.address()?;
@@ -59,8 +59,28 @@ impl Api {
         Ok(None)
     }
 
+    /// The instances with the address and zone of `named`, before overrides. Other protocols have ids of their own.
+    pub(super) async fn instances_at(
+        &self,
+        caller: &Caller,
+        service: &ServiceKey,
+        named: &Instance,
+    ) -> Result<Vec<Instance>, Error> {
+        let own = convert::instance(self.server.instance(service, &named.id).await).ok();
+        let mut all = match self.explained_at(caller, service, &named.address).await {
+            Err(_) if own.is_some() => Vec::new(),
+            all => all?,
+        };
+        all.retain(|one| one.zone == named.zone);
+        Ok(if all.is_empty() {
+            Vec::from_iter(own)
+        } else {
+            all
+        })
+    }
+
     /// This region's instances at an address, including those that an override hides. Asks all members.
-    pub(super) async fn explained_at(
+    async fn explained_at(
         &self,
         caller: &Caller,
         service: &ServiceKey,

@@ -1,8 +1,8 @@
 //! Changes of instances and services that need no connection. The instances with beats are here.
 //!
-//! - `lookup`: the instance of a request without a cluster;
+//! - `lookup`: the instances at an address;
 //! - `persistent`: the instances that the servers keep; `services`: the settings of services and clusters;
-//! - `updates`: Nacos's updates of instances; `overrides`: their meaning under legacy rules.
+//! - `updates`: Nacos's updates of instances; `overrides`: those that are stored as overrides.
 
 mod lookup;
 mod overrides;
@@ -103,13 +103,9 @@ impl Api {
                 && host::has_own_id(one)
                 && host::is_persistent(&one.metadata) == (kind == Kind::Persistent)
         });
-        // Nacos finds the instance by its address alone, so scripts leave the cluster out.
-        let rules = self.rules();
-        let is_any_zone = !is_registered
-            && match host.zone() {
-                "" => rules.deregisters_in_any_cluster(),
-                zone => rules.ignores_wrong_cluster() && others.iter().all(|one| one.zone != zone),
-            };
+        // Nacos finds the instance by its address alone, so scripts leave the cluster out. One that is named must match,
+        // or a repeated request would remove the address from another cluster.
+        let is_any_zone = !is_registered && host.zone().is_empty();
         let first_zone = others.iter().map(|one| &*one.zone).min();
         let zone = first_zone.filter(|_| is_any_zone).unwrap_or(host.zone());
         for one in &others {

@@ -39,8 +39,8 @@ impl Api {
         namespace: &str,
         has_empty: bool,
     ) -> Result<Vec<Name>, Error> {
-        let (rules, user) = (self.rules(), self.service.permit(caller)?);
-        let stored = names::namespace(rules, namespace);
+        let user = self.service.permit(caller)?;
+        let stored = names::namespace(namespace);
         let mut all = BTreeSet::from_iter(
             Box::pin(self.service.registry().complete_services(caller, &stored)).await?,
         );
@@ -51,7 +51,7 @@ impl Api {
         }
         Ok(all
             .iter()
-            .map(|key| Name::of_stored(rules, namespace, key.name()))
+            .map(|key| Name::of_stored(namespace, key.name()))
             .collect())
     }
 

@@ -6,7 +6,6 @@ use quorate_auth::ServiceRight::Operate;
 use quorate_mapping::nacos::update::{Change, Edit};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, AddressUpdate};
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
 use quorate_server_catalog::Catalog;
 use quorate_server_catalog::catalog::updates;
 use quorate_server_service::Caller;
@@ -58,13 +57,8 @@ impl Api {
             ..Instance::new(host.address()?)
         };
         named.validate()?;
-        if !self.rules().updates_end_with_instance()
-            || self.server.cluster_version() < PROTOCOL_EXTENSIONS
-        {
-            return Box::pin(self.update_by_overrides(caller, service, &named, change)).await;
-        }
         self.right_to_write(caller, service)?;
-        let overrides = self.legacy_overrides(service);
+        let overrides = self.updates_stored_as_overrides(service);
         // Only those overrides need the ids of the other instances at the address.
         let mut all = match self.server.instance(service, &named.id).await {
             Some(own) if overrides.is_empty() => vec![convert::instance(Some(own))?],
@@ -101,7 +95,7 @@ impl Api {
         } else {
             change.or_defaults()
         };
-        let outdated = self.outdated_overrides(
+        let outranking = self.outranking_overrides(
             caller,
             service,
             overrides,
@@ -109,8 +103,8 @@ impl Api {
             &change,
         )?;
         self.store_updates(caller, service, &all, &change).await?;
-        for one in outdated {
-            self.set_override(caller, one, false).await?;
+        for one in outranking {
+            self.clear_override(caller, one).await?;
         }
         Ok(())
     }
@@ -134,7 +128,7 @@ impl Api {
     }
 
     /// Changes the updates of all these instances, or of none.
-    pub(super) async fn store_updates(
+    async fn store_updates(
         &self,
         caller: &Caller,
         service: &ServiceKey,
@@ -170,7 +164,7 @@ impl Api {
                     one.metadata.clone(),
                     update.metadata.clone().unwrap_or_default(),
                 );
-                change.apply(self.rules(), &mut update)?;
+                change.apply(&mut update)?;
                 if change
                     .metadata
                     .as_ref()

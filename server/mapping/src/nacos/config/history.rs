@@ -2,8 +2,6 @@
 
 use quorate_proto::v1::{ConfigDocument, ConfigVersion, Signature};
 
-use crate::nacos::Rules;
-
 /// A deletion has no version, so its id is this plus the deleted one's number.
 const DELETIONS: u64 = 1_000_000_000;
 
@@ -32,20 +30,16 @@ impl From<&ConfigVersion> for Entry {
     }
 }
 
-/// The newest first, as in `versions`. Under legacy rules, each version is an entry with its own content.
+/// The newest first, as in `versions`.
 #[must_use]
-pub fn entries(rules: Rules, document: &ConfigDocument, versions: &[ConfigVersion]) -> Vec<Entry> {
+pub fn entries(document: &ConfigDocument, versions: &[ConfigVersion]) -> Vec<Entry> {
     let (mut all, mut deletion) = (Vec::new(), document.deleted.clone());
     let was_current = |number| document.history.contains(&number);
     for one in versions {
-        let entry = Entry::from(one);
-        if !rules.history_has_previous_content() {
-            all.push(entry);
-            continue;
-        }
         if !was_current(one.number) {
             continue;
         }
+        let entry = Entry::from(one);
         all.extend(deletion.take().map(|signature| Entry {
             id: DELETIONS + one.number,
             operation: "D",

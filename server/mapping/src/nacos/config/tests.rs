@@ -17,11 +17,11 @@ fn item(data_id: &str, fields: &[(&'static str, &str)]) -> Item {
 
 #[test]
 fn every_data_id_of_nacos_is_listed_as_it_was_given() {
-    let (rules, long) = (Rules::Current, "a".repeat(MAX_DATA_ID));
+    let long = "a".repeat(MAX_DATA_ID);
     for group in ["", "-g", &long[..MAX_GROUP]] {
         for data_id in [".env", "a.yaml", "订单.yaml", &long] {
-            let name = Name::new(rules, "dev", group, data_id);
-            let given = publication(rules, &name, String::new(), Fields::new()).unwrap();
+            let name = Name::new("dev", group, data_id);
+            let given = publication(&name, String::new(), Fields::new()).unwrap();
             let version = ConfigVersion {
                 body: Some(ConfigBody {
                     attributes: given.foreign.unwrap().attributes,
@@ -29,17 +29,11 @@ fn every_data_id_of_nacos_is_listed_as_it_was_given() {
                 }),
                 ..ConfigVersion::default()
             };
-            assert_eq!(
-                name_of(rules, "dev", &key(rules, &name).unwrap(), &version),
-                name
-            );
+            assert_eq!(name_of("dev", &key(&name).unwrap(), &version), name);
         }
     }
     for data_id in ["", "a b", "a*", &format!("{long}a")] {
-        assert!(
-            key(rules, &Name::new(rules, "", "", data_id)).is_err(),
-            "{data_id}"
-        );
+        assert!(key(&Name::new("", "", data_id)).is_err(), "{data_id}");
     }
 }
 
@@ -79,16 +73,9 @@ fn a_history_has_the_contents_from_before_each_change() {
         deleted: Some(Signature::default()),
         ..ConfigDocument::default()
     };
-    let shown = |rules| -> Vec<_> {
-        let all = history::entries(rules, &document, &versions);
-        all.iter().map(|one| (one.operation, one.version)).collect()
-    };
+    let all = history::entries(&document, &versions);
     assert_eq!(
-        shown(Rules::Current),
+        Vec::from_iter(all.iter().map(|one| (one.operation, one.version))),
         [("D", 5), ("I", 5), ("D", 4), ("U", 2)]
-    );
-    assert_eq!(
-        shown(Rules::Legacy),
-        [("I", 5), ("U", 4), ("U", 3), ("U", 2)]
     );
 }
