@@ -1,14 +1,32 @@
-"""Sections, profiles and the limits of a check, through every way in. `server/documents` tests the rules themselves."""
+"""Sections, profiles and the limits of a check, through every way in. `server/documents` tests the rules themselves.
+
+To write the fixture, with release 0.5.0 and PYTHONPATH=../harness:../stored:../governance:../frontends:
+QUORATE_BINARY=RELEASED_SERVER python test_meaning.py ../stored/meaning/cluster-versions-5-and-6.tar.xz
+"""
 
 import json
+import os
 import re
 from pathlib import Path
 
+import observe
 import pytest
 import quorate
-from documents_support import config, failure, publish
+from documents_support import KEY, config, failure, key_flags, publish
+from migration_support import Nacos, nacos_address
+from servers import ROOT, temporary_servers
 
 SECTIONS = "db=local\npool=4\n#---\nspring.config.activate.on-profile=prod\ndb=production\n"
+URL = "url: postgres://app:${secret:p}@db1\n"
+#: Only libyaml reads this.
+LIST = 'hosts: [\n  "a",\n  "b"\n]\n'
+
+
+@pytest.fixture
+def upgraded(servers):
+    """A server with the documents of `write_documents`."""
+    observe.extract(ROOT / "tests/stored/meaning/cluster-versions-5-and-6.tar.xz", servers.directory)
+    return servers.start("serve", *key_flags(servers, KEY), data=servers.directory / "data")
 
 
 def values(server, name, query=""):
@@ -37,20 +55,12 @@ def test_each_reader_gets_the_sections_of_its_profiles(servers, tmp_path):
         read("?profiles=prod")
 
 
-def test_a_stored_version_keeps_its_values_until_it_is_published_again(servers):
+def test_a_stored_version_keeps_its_values_until_it_is_published_again(upgraded):
     def findings():
         found = json.loads(server.quorate("doctor", "--output", "json", check=False).stdout)
         return {one["code"]: one["problem"] for one in found if one["code"].startswith("document")}
 
-    server = servers.start("serve", "--max-cluster-version", 5)
-    publish(server, "app.properties", SECTIONS)
-    publish(server, "base.yaml", "db: {host: a}")
-    publish(server, "heir.yaml", "db:", "--inherit", "base.yaml")
-    assert "cluster version 6" in failure(publish(server, "two.yaml", "a: 1\n---\nb: 2", check=False))[1]
-    server.stop()
-    del server.command[-2:]
-    server.start().wait()
-
+    server = upgraded
     assert (values(server, "app.properties")["db"], values(server, "heir.yaml")) == ("production", {"db": ""})
     assert findings()["document_values_would_change"].endswith(": default/app.properties, default/heir.yaml")
     assert "unchanged" in config(server, "publish", "--name", "base.yaml").stdout
@@ -61,6 +71,28 @@ def test_a_stored_version_keeps_its_values_until_it_is_published_again(servers):
     assert findings() == {}
     config(server, "revert", "app.properties")
     assert values(server, "app.properties")["db"] == "production"
+
+
+def test_a_stored_version_that_passed_its_schema_with_a_placeholder_can_be_read_and_restored(upgraded):
+    def read():
+        return config(upgraded, "get", "secret.yaml", "--effective", "--profiles", "prod").stdout
+
+    assert "hunter two" in read()
+    assert "with its secret filled in" in failure(publish(upgraded, "secret.yaml", URL, check=False))[1]
+    publish(upgraded, "secret.yaml", URL, "--secret", "p=env:P", env=os.environ | {"P": "hunter2"})
+    config(upgraded, "revert", "secret.yaml")
+    assert "hunter two" in read()
+
+
+def test_a_stored_text_stays_a_text(upgraded, tmp_path):
+    assert values(upgraded, "theirs.yaml") == {"content": LIST}
+    assert values(upgraded, "old.env") == {"content": "A=1\n"}
+    publish(upgraded, "old.env", "A=2\n")
+    assert values(upgraded, "old.env") == {"content": "A=2\n"}
+    (directory := tmp_path / "files").mkdir()
+    (directory / "old.env").write_text("source other\n")
+    config(upgraded, "push", directory, "--overwrite")
+    assert values(upgraded, "old.env") == {"content": "source other\n"}
 
 
 def test_no_document_takes_100_mib_to_check(servers):
@@ -95,3 +127,32 @@ def test_no_document_takes_100_mib_to_check(servers):
         before = mib("VmRSS")
         response = server.http(f"/v1/configs/{name}?dry_run=true", json.dumps(body), method="PUT")
         assert (response[0], mib("VmHWM") - before < 100) == (status, True), (str(body)[:60], response[1][:300])
+
+
+def write_documents(servers):
+    nacos = Nacos(nacos_address(servers))
+    flags = "--max-cluster-version", 5, "--listen-nacos", nacos.address, *key_flags(servers, KEY)
+    server = servers.member("serve", *flags, data=Path("data").absolute()).start().wait(version=5)
+    publish(server, "app.properties", SECTIONS)
+    publish(server, "base.yaml", "db: {host: a}")
+    publish(server, "heir.yaml", "db:", "--inherit", "base.yaml")
+    nacos.publish("theirs.yaml", LIST, type="yaml")
+    Path("files").mkdir()
+    Path("files/old.env").write_text("A=1\n")
+    config(server, "push", "files")
+    server.stop()
+
+    server.command[server.command.index("--max-cluster-version") + 1] = "6"
+    server.start().wait(version=6)
+    schema = {"properties": {"url": {"pattern": r"^\S+$"}}, "x-enforce-secrets": True}
+    Path("schema").write_text(json.dumps(schema))
+    # With a profile, each read applies the schema too.
+    content = URL + "---\nspring.config.activate.on-profile: prod\npool: 4\n"
+    flags = "--schema", "schema", "--secret", "p=env:P"
+    publish(server, "secret.yaml", content, *flags, env=os.environ | {"P": "hunter two"})
+    server.stop()
+
+
+if __name__ == "__main__":
+    with observe.writing_fixture("data"), temporary_servers() as owner:
+        write_documents(owner)

@@ -1,20 +1,32 @@
-"""Edge nodes' tokens and the region's links in the cluster that replaces theirs."""
+"""Edge nodes' tokens and the region's links in the cluster that replaces theirs.
+
+To write the fixture, with release 0.5.0 and PYTHONPATH=../harness:../stored:../etcd:
+QUORATE_BINARY=RELEASED_SERVER python test_handover.py ../stored/edge-tokens/cluster-version-5.tar.xz
+"""
 
 import json
+from pathlib import Path
 
+import observe
 import pytest
 from edge_support import FLAGS, Edge
-from servers import QUORATE, run, until
+from servers import QUORATE, ROOT, run, temporary_servers, until
 from test_secure import Cluster, failure, tls
+
+
+def opened(servers, data, *flags, version=None):
+    cluster = Cluster.__new__(Cluster)
+    cluster.servers, cluster.root = servers, data / "root.pem"
+    cluster.first = servers.member("serve", *FLAGS, *flags, scheme="https", data=data).start().wait(quorum=False)
+    cluster.first.wait(tls(cluster.root), version=version)
+    return cluster
 
 
 def restored(servers, snapshot, *flags, serve=()):
     data = servers.directory / f"restored{servers.count}"
     done = run(QUORATE, "snapshot", "restore", snapshot, "--data-dir", data, *flags)
-    cluster = Cluster.__new__(Cluster)
-    cluster.servers, cluster.root, cluster.notes = servers, data / "root.pem", done.stderr
-    cluster.first = servers.member("serve", *FLAGS, *serve, scheme="https", data=data).start().wait(quorum=False)
-    cluster.first.wait(tls(cluster.root))
+    cluster = opened(servers, data, *serve)
+    cluster.notes = done.stderr
     return cluster
 
 
@@ -41,12 +53,11 @@ def id_of(token):
 
 
 def test_an_upgrade_puts_only_the_edge_tokens_into_snapshots(servers, tmp_path):
-    cluster = Cluster(servers, "--max-cluster-version", "5")
-    kept, revoked = (cluster.run("token create --role edge --ttl 1h") for _ in range(2))
+    observe.extract(ROOT / "tests/stored/edge-tokens/cluster-version-5.tar.xz", tmp_path)
+    kept, revoked = (tmp_path / "tokens").read_text().split()
+    cluster = opened(servers, tmp_path / "data")
     of_member = cluster.run("token create")
-    cluster.first.stop()
-    cluster.first.command[-1] = "6"
-    cluster.first.start().wait()
+    assert set(tokens(cluster)) == {id_of(one) for one in (kept, revoked, of_member)}
     before = tokens(cluster)[id_of(kept)]
     cluster.run(f"token revoke {revoked}")
     assert not cluster.run(f"token extend {revoked}", check=False)
@@ -54,9 +65,9 @@ def test_an_upgrade_puts_only_the_edge_tokens_into_snapshots(servers, tmp_path):
     cluster.run(f"snapshot save {tmp_path}/saved.db")
     new = restored(servers, tmp_path / "saved.db")
     assert tokens(new) == {id_of(kept): before}
-    for ttl in "3h", "1s":
+    for ttl in "3650d", "1s":
         new.run(f"token extend {kept} --ttl {ttl}")
-        assert tokens(new)[id_of(kept)] >= before + 2 * 3_600_000
+        assert tokens(new)[id_of(kept)] > before
 
 
 @pytest.mark.parametrize("start", ["empty", "snapshot"])
@@ -113,3 +124,11 @@ def test_another_region_keeps_its_links_and_a_data_copy_takes_over_nothing(serve
     mirror(other, primary)
     primary.run("standby promote")
     assert exports(primary) == {"from-eu"}
+
+
+if __name__ == "__main__":
+    with observe.writing_fixture("data", "tokens"), temporary_servers() as owner:
+        old = opened(owner, Path("data").absolute(), "--secure", "--max-cluster-version", 5, version=5)
+        created = [old.run("token create --role edge --ttl 3650d") for _ in range(2)]
+        Path("tokens").write_text("\n".join(created))
+        old.first.stop()

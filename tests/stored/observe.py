@@ -15,7 +15,10 @@ from pathlib import Path
 from unittest import mock
 
 import quorate
-from servers import ETCDCTL, QUORATE, TIMEOUT, temporary_servers
+from servers import ETCDCTL, QUORATE, TIMEOUT, temporary_servers, until
+
+#: Stored data of any cluster version comes up at this one.
+LOWEST_VERSION = 8
 
 
 @contextlib.contextmanager
@@ -73,6 +76,19 @@ def etcdctl(address, *arguments, stdin=""):
 def cli(address, *arguments):
     options = ["--endpoints", address, "--output", "json", "--request-timeout", str(TIMEOUT)]
     return json.loads(run(QUORATE, *arguments, *options))
+
+
+def assert_takes_writes(address, *options):
+    """Writes a key, and a document in a format that cluster version 8 has added."""
+    options = ["--endpoints", address, "--request-timeout", str(TIMEOUT), *options]
+    run(QUORATE, "put", "written", "afterwards", *options)
+    run(QUORATE, "config", "publish", "-", "--name", "written.env", *options, stdin="WHEN=afterwards\n")
+
+
+def await_recorded_version(data):
+    """The stamp in a directory follows the cluster's record, and keeps older releases from opening it."""
+    file = Path(data) / "IDENTITY"
+    until("the version is recorded", lambda: json.loads(file.read_text()).get("cluster_version") == LOWEST_VERSION)
 
 
 def identity(address):

@@ -28,6 +28,7 @@ def test_a_silence_and_the_history_open(archive, directory, tmp_path, monkeypatc
     expected = json.loads(Path("expected.json").read_text())
     with serving(directory) as address:
         found = describe(address)
+        observe.assert_takes_writes(address)
     assert found["history"] == expected["history"]
     # The silence is deleted once its time is over. The history has it in the same format.
     assert found["silences"] in (expected["silences"], [])

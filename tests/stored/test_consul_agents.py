@@ -40,6 +40,7 @@ def test_agents_open(archive, servers, tmp_path, monkeypatch):
     observe.extract(archive)
     with observe.serving("data", "--registry-warm-up", "100ms") as member:
         assert rewritten(member, agent_url(servers, member), "read") == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(member)
 
 
 if __name__ == "__main__":

@@ -24,8 +24,8 @@ def consul_client(data="data", *flags):
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reserved.bind(("127.0.0.1", 0))
         host, port = reserved.getsockname()
-        with serving(data, "--listen-consul", f"{host}:{port}", "--registry-warm-up", "100ms", *flags):
-            yield consul.Consul(host=host, port=port)
+        with serving(data, "--listen-consul", f"{host}:{port}", "--registry-warm-up", "100ms", *flags) as address:
+            yield consul.Consul(host=host, port=port), address
 
 
 def describe(client):
@@ -45,14 +45,15 @@ def describe(client):
 def test_registrations_open(archive, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     observe.extract(archive)
-    with consul_client() as client:
+    with consul_client() as (client, address):
         assert describe(client) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(address)
 
 
 def write_registrations():
     from consul_support import Agent, Host
 
-    with consul_client() as client, socket.socket() as closed:
+    with consul_client() as (client, _), socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         service = client.agent.service
         service.register("web", "plain", port=1, tags=["b", "a,c"], meta={"zone": "eu-1"})

@@ -29,13 +29,14 @@ def test_keys_and_sessions_open(archive, source, servers):
     if data.is_file():
         data = servers.directory / "restored"
         run(QUORATE, "snapshot", "restore", servers.directory / source, "--data-dir", data)
-    _, keys = start(servers, data=data)
+    server, keys = start(servers, data=data)
     found = describe(keys)
     assert found == json.loads((servers.directory / "expected.json").read_text())
     [holder] = (session["ID"] for session in found["sessions"])
     assert keys.put(f"app/delayed?acquire={holder}") is False
     keys.destroy(holder)
     assert [keys.entry("app/held").get(name) for name in ("LockIndex", "Session")] == [1, None]
+    observe.assert_takes_writes(server.client)
 
 
 def write_keys():

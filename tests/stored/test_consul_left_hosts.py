@@ -1,6 +1,6 @@
 """Packed tags, a host that has left, and the saved states of TTL checks.
 
-To write a release's fixture:
+To write a release's fixture, for 0.5.0 with QUORATE_PROTOCOL_RULES=exact:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness:../edge \\
     python test_consul_left_hosts.py consul-left-hosts/NAME.tar.xz
 """
@@ -30,6 +30,7 @@ def test_left_hosts_open(archive, servers, tmp_path, monkeypatch):
         assert (entry["Service"]["Tags"], entry["Checks"][1]["Output"]) == (TAGS, "fine")
         assert fetch(f"http://{consul}/v1/health/service/left") == (200, "[]")
         assert "left" in str(observe.cli(address, "persistent", "list"))
+        observe.assert_takes_writes(address)
 
 
 def write(servers, member, consul):

@@ -1,6 +1,6 @@
-"""Under the exact rules, a stored registration keeps its age and its host's loss, and a session keeps its edge node.
+"""A stored registration keeps its age and its host's loss, and a session keeps its edge node.
 
-To write a release's fixture:
+To write a release's fixture, for 0.5.0 with QUORATE_PROTOCOL_RULES=exact:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness:../edge \\
     python test_consul_lost_hosts.py consul-lost-hosts/NAME.tar.xz
 """
@@ -17,7 +17,7 @@ ARCHIVES = sorted(Path(__file__).parent.glob("consul-lost-hosts/*.tar.xz"))
 
 
 def serving(consul):
-    return observe.serving("data", "--registry-warm-up", "100ms", "--listen-consul", consul, "--protocol-rules=exact")
+    return observe.serving("data", "--registry-warm-up", "100ms", "--listen-consul", consul)
 
 
 def get(consul, path):
@@ -34,10 +34,11 @@ def describe(consul):
 def test_lost_hosts_open(archive, servers, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     observe.extract(archive)
-    with serving(consul := servers.address()):
+    with serving(consul := servers.address()) as address:
         assert [one["Node"] for one in get(consul, "session/list")] == ["e2"]
         assert describe(consul) == json.loads(Path("expected.json").read_text())
         until("the session ends", lambda: fetch(f"http://{consul}/v1/session/list") == (200, "[]"))
+        observe.assert_takes_writes(address)
 
 
 def write(servers, member, consul):

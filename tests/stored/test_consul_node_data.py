@@ -29,8 +29,9 @@ def test_nodes_open(archive, servers, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     observe.extract(archive)
     address = servers.address()
-    with serving(address):
+    with serving(address) as member:
         assert contents(address) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(member)
 
 
 def write(address):

@@ -12,7 +12,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from observe import QUORATE, TIMEOUT, cli, serving
+from observe import QUORATE, TIMEOUT, assert_takes_writes, cli, serving
 from servers import Servers, until
 from test_consul_data import consul_client
 
@@ -32,6 +32,7 @@ def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
     with serving(data, "--force-new-cluster") as address:
         until("the files are gone", lambda: not any((data / "consul-pending").iterdir()))
         found = {one["id"]: one for one in cli(address, "persistent", "list")}
+        assert_takes_writes(address)
     assert {name: one["address"] for name, one in found.items()} == {
         "paused": "127.0.0.1:1",
         "moved": "127.0.0.1:2",
@@ -41,7 +42,7 @@ def test_the_changes_are_stored_when_the_member_recovers_the_cluster(data):
 
 
 def test_the_changes_stay_in_force_while_they_cannot_be_stored(data):
-    with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "2") as client:
+    with consul_client(data, "--force-new-cluster", "--max-persistent-instances", "2") as (client, _):
         until("some changes are stored", lambda: len(list((data / "consul-pending").iterdir())) < 4)
         client.agent.check.ttl_pass("service:new")
         services = [entry["Service"] for entry in client.health.service("web", index="1", passing=True)[1]]

@@ -36,6 +36,7 @@ def test_documents_open(archive, directory, tmp_path, monkeypatch):
     observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     with serving(directory) as address:
         assert describe(address) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(address)
 
 
 def test_a_stored_push_ends_whole_and_an_edit_stays_marked(tmp_path, monkeypatch):

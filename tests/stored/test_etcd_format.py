@@ -71,11 +71,13 @@ def expected(request, tmp_path, monkeypatch):
 def test_keys_leases_and_the_catalog_are_restored(expected):
     with restored("single.etcd.db") as address:
         assert observe.contents(address) == expected["single"]["contents"]
+        observe.assert_takes_writes(address)
 
 
 def test_users_roles_and_rights_on_services_are_restored(expected):
     with restored("secured.etcd.db") as address, observe.logged_in("root", "root"):
         assert observe.users_and_roles(address) == expected["secured"]["auth"]
+        observe.assert_takes_writes(address)
 
 
 @pytest.mark.usefixtures("expected")
@@ -83,11 +85,13 @@ def test_the_ca_and_its_revocations_are_restored():
     unpack(HERE / "secure/cluster-version-3.tar.xz")
     with restored("ca.etcd.db", tls=True) as address:
         check(address)
+        observe.assert_takes_writes(address, "--credentials", "admin.pem")
 
 
 def test_an_imported_directory_opens(expected):
     with serving("imported") as address:
         assert observe.contents(address) == expected["single"]["contents"]
+        observe.assert_takes_writes(address)
 
 
 if __name__ == "__main__":

@@ -29,6 +29,7 @@ def test_the_unsuccessful_calls_of_an_ended_rollout_open(archive, directory, tmp
     observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     with serving(directory) as address:
         assert sides(address) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(address)
 
 
 def write_evidence():

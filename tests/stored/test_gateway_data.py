@@ -34,6 +34,7 @@ def test_a_gateway_opens(archive, tmp_path, monkeypatch):
     for directory in ("data", "restored"):
         with serving(directory) as address:
             assert describe(address) == json.loads(Path("expected.json").read_text())
+            observe.assert_takes_writes(address)
 
 
 if __name__ == "__main__":

@@ -29,6 +29,8 @@ def test_every_write_is_restored(archive, tmp_path, monkeypatch):
     key, listed = identity(tmp_path, KEY), ranges("backups")
     assert (len(listed), max(one["last_revision"] for one in listed)) == (3, 5)
     assert restore("backups", "latest", *key)["keys"] == 4
+    with observe.serving("latest") as address:
+        observe.assert_takes_writes(address)
     for revision in range(1, 6):
         rehearsed = run(QUORATE, "snapshot", "rehearse", "backups", "--to-revision", revision, "--output=json", *key)
         assert json.loads(rehearsed.stdout)[0]["keys"] == revision - 1

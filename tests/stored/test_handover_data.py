@@ -32,6 +32,7 @@ def test_a_handover_opens(archive, tmp_path, monkeypatch, servers):
         token = with_address(Path(name).read_text(), member.client)
         edge = servers.spawn(name, QUORATE, "edge", "--join", token, "--listen-client", servers.address())
         edge.until("it has joined", lambda edge=edge: "ready to serve" in edge.output())
+    observe.assert_takes_writes(member.url, "--credentials", "data/root.pem")
 
 
 if __name__ == "__main__":

@@ -31,6 +31,8 @@ def test_leases_still_count_against_their_holder(archive, source, servers):
     server = servers.start("serve", "--max-leases", LIMIT, data=data)
     assert "lease limit reached" in grant(server, "noisy")[1]
     assert grant(server, "quiet")[0] == 200
+    with observe.logged_in("root", "password"):
+        observe.assert_takes_writes(server.client)
 
 
 def write_leases():

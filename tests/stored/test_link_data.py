@@ -35,6 +35,7 @@ def test_links_open(archive, directory, tmp_path, monkeypatch):
         # The text of a token is a format too.
         cli(address, "link", "import", "token", "--no-wait")
         assert describe(address) == expected
+        observe.assert_takes_writes(address)
 
 
 def write_links():

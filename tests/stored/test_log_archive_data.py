@@ -35,6 +35,7 @@ def test_the_log_still_replays(archive, tmp_path, monkeypatch):
         assert [one["key"] for one in cli(address, "get", "app/", "--prefix")] == ["app/a", "app/b"]
         assert "10.0.0.1" in str(cli(address, "override"))
         assert "root" in str(cli(address, "user", "list"))
+        observe.assert_takes_writes(address)
 
 
 def write_backups():

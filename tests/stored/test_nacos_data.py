@@ -47,6 +47,8 @@ def test_configurations_open(archive, tmp_path, monkeypatch):
         observe.run(observe.QUORATE, "mirror", "--from", source[0], "--to", standby[0], "--once")
         for one in source, restored, standby:
             check(*one)
+        for address, _ in source, restored:
+            observe.assert_takes_writes(address)
 
 
 if __name__ == "__main__":

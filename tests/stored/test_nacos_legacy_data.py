@@ -60,6 +60,7 @@ def test_an_update_clears_the_overrides_of_the_fields_that_it_sets() -> None:
         api.instance("PUT", "web", 1, weight=2)
         until("it has the new weight", lambda: weights() == [2])
         assert observe.cli(address, "override") == []
+        observe.assert_takes_writes(address)
 
 
 def test_what_was_published_in_the_namespace_default_is_in_the_public_one() -> None:

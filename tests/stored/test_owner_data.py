@@ -29,6 +29,7 @@ def test_an_instance_still_goes_with_its_user(archive, directory, tmp_path, monk
         for user in reversed(RIGHTS):
             run(QUORATE, "user", "delete", user, "--endpoints", address)
         until("one is left", lambda: [one["id"] for one in cli(address, "persistent")] == ["operator"])
+        observe.assert_takes_writes(address)
 
 
 def write_instances():

@@ -1,6 +1,6 @@
-"""Store format 5: rows are packed from cluster version 6 on, beside the older rows.
+"""A store of format 5 opens with its packed rows, and with the single rows that cluster version 5 wrote.
 
-To write a release's fixture:
+To write the fixture, with release 0.5.0:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_packed_rows.py packed/NAME.tar.xz
 """
 
@@ -12,7 +12,7 @@ import pytest
 import write
 from observe import cli, etcdctl, serving
 from servers import temporary_servers
-from store_format import HELD, formats
+from store_format import formats
 
 ARCHIVES = sorted(Path(__file__).parent.glob("packed/*.tar.xz"))
 
@@ -27,12 +27,14 @@ def test_a_store_with_both_kinds_of_rows_opens(archive, tmp_path, monkeypatch):
         assert observe.contents(address) == expected
         cli(address, "defrag")
         assert observe.history(address) == expected["history"]
+        observe.assert_takes_writes(address)
 
 
 def write_mixed():
     # A server that is stopped writes a checkpoint, so the rows are in the store's file.
     with temporary_servers() as servers:
-        old = servers.member("serve", *HELD, data=Path("mixed").absolute()).start().wait()
+        old = servers.member("serve", "--max-cluster-version", 5, data=Path("mixed").absolute())
+        old.start().wait(version=5)
         write.fill(old.client)
         old.stop()
         assert formats("mixed") == {1}

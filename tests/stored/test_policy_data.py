@@ -50,6 +50,7 @@ def test_policies_keep_their_history_and_their_revisions_go_on(archive, director
     with serving(directory) as address:
         assert describe(address) == expected
         assert apply(address, 30)["changes"][1]["revision"] == expected["current"]["effective_revision"] + 1
+        observe.assert_takes_writes(address)
 
 
 def write_policies():

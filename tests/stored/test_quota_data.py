@@ -29,6 +29,7 @@ def test_quotas_open(archive, directory, tmp_path, monkeypatch):
         rejected = run(observe.QUORATE, "put", "shop/b", "value", "--endpoints", address, check=False)
         assert "quota of namespace shop" in rejected.stderr
         assert describe(address) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(address)
 
 
 def write_quotas():

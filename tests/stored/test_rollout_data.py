@@ -50,6 +50,7 @@ def test_a_rollout_and_an_alert_open_and_the_split_still_matches_its_file(archiv
         Path("policy.yaml").write_text(POLICY + "call: {timeout: 1s}")
         cli(address, "policy", "apply", "policy.yaml")
         assert_has(describe(address), json.loads(Path("expected.json").read_text()))
+        observe.assert_takes_writes(address)
 
 
 def write_rollout():

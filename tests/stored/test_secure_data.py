@@ -13,7 +13,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from observe import QUORATE, cli, extract, run, serving
+from observe import QUORATE, assert_takes_writes, cli, extract, run, serving
 
 ARCHIVES = sorted(Path(__file__).parent.glob("secure/*.tar.xz"))
 HOLDERS = {"admin.pem": "--for-user=root", "kept.pem": "--service=shop", "revoked.pem": "--service=shop"}
@@ -51,9 +51,11 @@ def test_a_secure_directory_and_its_snapshot_open(path, tmp_path, monkeypatch):
     with serving("single", tls=True) as address:
         check(address)
         cli(address, "token", "revoke", Path("token-id").read_text(), "--credentials", "admin.pem")
+        assert_takes_writes(address, "--credentials", "admin.pem")
     run(QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
     with serving("restored", tls=True) as address:
         check(address)
+        assert_takes_writes(address, "--credentials", "admin.pem")
 
 
 if __name__ == "__main__":

@@ -33,6 +33,8 @@ def test_external_users_open(archive, directory, tmp_path, monkeypatch, servers)
     assert call(server, "/v1/login", {"user": "shop", "password": issuer.account_token()})[0] == 200
     # This issuer has another URL, so its person of the same name is somebody else.
     assert "is not this person's" in sign_in(server)[1]["message"]
+    with observe.logged_in("root", ROOT_PASSWORD):
+        observe.assert_takes_writes(server.client)
 
 
 if __name__ == "__main__":

@@ -35,6 +35,7 @@ def test_a_standby_stays_one_until_it_is_promoted(archive, directory, tmp_path, 
         revision = expected["status"]["revision"]
         cli(address, "standby", "promote", "--at-revision", str(revision))
         assert etcdctl(address, "put", "new", "accepted")["header"]["revision"] == revision + 1
+        observe.assert_takes_writes(address)
 
 
 def write_standby():

@@ -8,7 +8,7 @@ import history
 import observe
 import pytest
 from observe import serving
-from servers import temporary_servers, until
+from write import PEERS
 
 ARCHIVES = sorted(Path(__file__).parent.glob("*.tar.xz"))
 assert ARCHIVES
@@ -27,26 +27,51 @@ def test_a_single_members_directory_opens_and_takes_writes(expected):
     with serving("single") as address:
         assert observe.contents(address) == expected["single"]["contents"]
         assert observe.identity(address) == expected["single"]["identity"]
-        observe.etcdctl(address, "put", "new", "value")
+        observe.assert_takes_writes(address)
+        observe.await_recorded_version("single")
         written = observe.contents(address)
     with serving("single") as address:
         assert observe.contents(address) == written
 
 
+@pytest.fixture(scope="module")
+def moved_ports(tmp_path_factory):
+    library = tmp_path_factory.mktemp("preload") / "moved_ports.so"
+    observe.run("cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("moved_ports.c"))
+    return str(library)
+
+
+def test_two_members_of_three_come_up_whole_and_take_writes(expected, servers, moved_ports):
+    listening = {name: servers.address() for name in PEERS}
+    env = {f"MOVED_PORT_{PEERS[name].split(':')[1]}": address.split(":")[1] for name, address in listening.items()}
+    env["LD_PRELOAD"] = moved_ports
+    members = []
+    for name in "initial", "joined":
+        flags = "--name", name, "--advertise-peer", f"http://{PEERS[name]}"
+        member = servers.member("serve", *flags, name=name, data=Path(name).absolute(), peer=listening[name], env=env)
+        members.append(member.start().wait(quorum=False))
+        # The first has no quorum yet.
+        assert observe.identity(member.client) == expected[name]["identity"]
+        assert observe.catalog(member.client) == expected[name]["contents"]["catalog"]
+    for member in members:
+        assert observe.contents(member.wait().client) == expected[member.name]["contents"]
+        observe.await_recorded_version(member.data)
+    for member in members:
+        observe.assert_takes_writes(member.client)
+
+
 @pytest.mark.parametrize("member", ["initial", "joined"])
-def test_a_cluster_members_directory_opens(expected, member):
-    # The other members are down, so only a new cluster can commit the end of the log.
-    with serving(member, "--name", member, quorum=False) as address:
-        assert observe.identity(address) == expected[member]["identity"]
-        assert observe.catalog(address) == expected[member]["contents"]["catalog"]
+def test_one_members_directory_recovers_the_cluster(expected, member):
     with serving(member, "--name", member, "--force-new-cluster") as address:
         assert observe.contents(address) == expected[member]["contents"]
+        observe.assert_takes_writes(address)
 
 
 def test_a_snapshot_restores(expected):
     observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
     with serving("restored") as address:
         assert observe.contents(address) == expected["single"]["contents"]
+        observe.assert_takes_writes(address)
 
 
 @pytest.mark.parametrize("directory", ["secured", "restored"])
@@ -58,6 +83,7 @@ def test_users_and_roles_are_still_enforced(expected, directory):
         with observe.logged_in("root", "root"):
             assert observe.users_and_roles(address) == expected["secured"]["auth"]
             assert observe.history(address) == expected["secured"]["history"]
+            observe.assert_takes_writes(address)
         with pytest.raises(subprocess.CalledProcessError):
             observe.etcdctl(address, "get", "alice/key")
         with observe.logged_in("alice", "new"):
@@ -71,11 +97,7 @@ def test_a_client_cache_is_read(expected):
 
 
 @pytest.mark.parametrize("expected", [one for one in ARCHIVES if one.name in RELEASED], indirect=True, ids=RELEASED)
-def test_an_upgraded_cluster_compacts_near_its_quota_only_if_it_asks(expected):
-    with temporary_servers() as servers:
-        server = servers.member("serve", "--quota", history.QUOTA, data=Path("single").absolute())
-        history.assert_history_stops_writes(server.start().wait())
-        server.stop()
-        server.command += ["--auto-compaction-retention", "quota"]
-        server.start().wait(quorum=False)
-        until("writes continue", lambda: history.put(server), ignoring=AssertionError)
+def test_history_does_not_stop_the_writes_of_an_old_cluster(expected, servers):
+    server = servers.start("serve", "--quota", history.QUOTA, data=Path("single").absolute())
+    revisions = history.overwrite(server, 80)
+    assert not history.is_kept(server, revisions[0])

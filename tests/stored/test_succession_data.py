@@ -32,9 +32,11 @@ def with_address(token, address):
 def test_successions_open(archive, tmp_path, monkeypatch, servers):
     monkeypatch.chdir(tmp_path)
     observe.extract(archive)
-    token = with_address(Path("token").read_text(), start(servers).client)
+    member = start(servers)
+    token = with_address(Path("token").read_text(), member.client)
     edge = servers.spawn("edge", QUORATE, "edge", "--join", token, "--listen-client", servers.address())
     edge.until("it has joined", lambda: "ready to serve" in edge.output())
+    observe.assert_takes_writes(member.url, "--credentials", "data/root.pem")
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ def test_syntaxes_open(archive, tmp_path, monkeypatch):
     observe.extract(archive)
     with observe.serving("data") as address:
         assert values(address) == json.loads(Path("expected.json").read_text())
+        observe.assert_takes_writes(address)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
-"""A stored hold keeps the cluster version from rising.
+"""A stored hold at cluster version 6 does not keep the cluster there.
 
-To write a release's fixture:
+To write the fixture, with release 0.5.0:
 QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness python test_version_hold_data.py version-hold/NAME.tar.xz
 """
 
@@ -8,22 +8,22 @@ from pathlib import Path
 
 import observe
 import pytest
+from servers import temporary_servers
 
 ARCHIVES = sorted(Path(__file__).parent.glob("version-hold/*.tar.xz"))
-HELD = 6
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
-def test_a_hold_opens(archive, servers, tmp_path):
+def test_a_hold_below_the_lowest_cluster_version_is_ignored(archive, servers, tmp_path):
     observe.extract(archive, tmp_path)
-    server = servers.member("serve", data=tmp_path / "data").start().wait(version=HELD)
-    server.until("it has decided", lambda: f"the cluster version stays at {HELD}" in server.output())
-    [row] = observe.cli(server.client, "cluster-version")
-    assert (row["state"], row["cluster_version"], row["allowed"]) == ("held", HELD, HELD)
+    server = servers.start("serve", data=tmp_path / "data")
+    observe.assert_takes_writes(server.client)
+    assert [row["cluster_version"] for row in observe.cli(server.client, "cluster-version")] == [observe.LOWEST_VERSION]
+    observe.await_recorded_version(server.data)
     observe.cli(server.client, "cluster-version", "release")
-    server.wait()
 
 
 if __name__ == "__main__":
-    with observe.writing_fixture("data"), observe.serving("data", "--max-cluster-version", HELD) as address:
-        observe.cli(address, "cluster-version", "hold")
+    with observe.writing_fixture("data"), temporary_servers() as owner:
+        held = owner.member("serve", "--max-cluster-version", 6, data=Path("data").absolute())
+        held.start().wait(version=6).quorate("cluster-version", "hold")

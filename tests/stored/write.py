@@ -4,7 +4,7 @@ usage: QUORATE_BINARY=RELEASED_SERVER PYTHONPATH=../harness \\
     unshare -rn sh -c 'ip link set lo up; RELEASED_PYTHON write.py NAME.tar.xz'
 
 RELEASED_PYTHON is an interpreter with the release's SDK. Members record each other's addresses, and will dial them
-when a test opens their directories. The network namespace lets them use ports on which nothing listens elsewhere.
+when a test opens their directories. The network namespace lets them use the fixed ports that moved_ports.c redirects.
 """
 
 import contextlib
