@@ -227,8 +227,6 @@ c-library:
 $(VENV)/quorate-installed-$(PROFILE): $(VENV)/created $(call package_sources,bindings/python)
 	$(STEP) "Compiling the Python SDK and installing it into $(VENV) ($(PROFILE) profile)"
 	rm -f $(VENV)/quorate-installed-*
-	@# A .venv of release 6ea089f has the same files under the distribution name `quorate`.
-	@$(VENV_PYTHON) -m pip uninstall -qq -y quorate
 	MAKEFLAGS= $(VENV_PYTHON) -m pip install -q --force-reinstall --no-deps \
 		--config-settings=build-args="--profile $(PROFILE)" ./bindings/python
 	touch $@

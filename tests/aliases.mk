@@ -16,7 +16,7 @@ test: ## Test the main job in Python, Node and C, a lost leader, stored data and
 	@echo "'make test-more' has the lints, the other unit tests and a short run of every subject."
 test-more: ## Run the rest of CI: lints, type checks, unit tests and every subject (needs a JDK, Maven, Go and Chromium)
 	$(GATE) --tiers ci
-	@echo "'make verify' has the slow checks: the last release's tests, chaos, upgrades and interoperability."
+	@echo "'make verify' has the slow checks: the last release's manual, chaos, upgrades and interoperability."
 verify: ## Run the slower checks whose inputs have changed; with SUBJECT=etcd, all checks of that subject
 	$(GATE) --tiers $(if $(SUBJECT),test$(comma)ci$(comma))verify $(PARTS:%='%')
 verify-all:
@@ -49,7 +49,7 @@ $(foreach share,clusters units others,$(eval alias.test-rust-$(share) := quick-r
 alias.interop := interop-*
 alias.interop-certificates := interop-certificates interop-x509
 alias.chaos := $(patsubst true,chaos-secured,$(patsubst false,chaos-plain,$(or $(CHAOS_SECURE),false true)))
-alias.upgrade-test := upgrade-$(RELEASE)
+alias.upgrade-test := upgrade
 alias.installation-check := installation
 alias.holders-check := holders
 alias.governance-simulation := governance

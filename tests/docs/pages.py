@@ -43,10 +43,10 @@ class Example:
         return None
 
 
-def manual() -> list[Path]:
+def manual(tree: Path = ROOT) -> list[Path]:
     """The pages whose examples run."""
     patterns = ["README.md", "docs/**/*.md", "bindings/*/README.md", "core/*/README.md"]
-    return sorted(page for pattern in patterns for page in ROOT.glob(pattern))
+    return sorted(page for pattern in patterns for page in tree.glob(pattern))
 
 
 def examples(page: Path) -> list[Example]:

@@ -100,7 +100,6 @@ class Edge(Node):
         host = host or cluster.hosts.new()
         usual = ["--join-token-file", "edge-token"] if cluster.credentials else ["--join", cluster.endpoints()]
         super().__init__(cluster, name, host, "edge", *listening(name, host), *(join or usual))
-        # A variable, which older releases ignore.
         self.env = {"QUORATE_STATE_FILE": f"{name}.state"}
 
 

@@ -26,8 +26,7 @@ def draw(seed, can_upgrade):
     steps = [registration(rng) for _ in range(3)]
     upgrade = partial if "released" in needs and can_upgrade else {"do": "upgrade"}
     if topology["released"]:
-        # The release has known faults in the other kinds of registration.
-        steps = [step | {"api": rng.choice(("nacos", "eureka", "persistent"))} for step in steps] + [upgrade]
+        steps.append(upgrade)
     rounds = [[*operations(rng, 4), event] for event in events]
     if partial is not upgrade:
         rng.choice(rounds).append(partial)

@@ -1,24 +1,17 @@
-"""Runs a member with the released server or with the new one."""
+"""Runs a member with the released server or with the new one, and programs with the new SDK."""
 
 import os
+import sys
 
-from servers import QUORATE, supported_version
+from servers import QUORATE
 
 OLD, NEW = os.environ.get("QUORATE_RELEASED"), QUORATE
+#: The tests themselves have the released SDK, from PYTHONPATH, which this interpreter ignores.
+NEW_PYTHON = [sys.executable, "-E"]
 
 
-def start(member, binary, *flags):
-    """Starts a member with an empty log file. The binary and the flags apply to this start only."""
-    usual = member.command
-    member.command = [binary, *usual[1:], *map(str, flags)]
+def start(member, binary):
+    """Starts a member or an edge node with this binary, and an empty log file."""
+    member.command[0] = binary
     member.log.unlink(missing_ok=True)
-    member.start()
-    member.command = usual
-    return member
-
-
-def supported(member):
-    """The highest cluster version of the binary that a member is running."""
-    status, metrics = member.http("/metrics")
-    assert status == 200, metrics
-    return supported_version(metrics)
+    return member.start()

@@ -1,14 +1,10 @@
-"""A queue that the release's SDK shares with the new one.
+"""A queue that the release's SDK shares with the new one."""
 
-This file runs with the release's SDK. QUORATE_PYTHON names an interpreter that has the new one.
-"""
-
-import os
 import time
 
 import pytest
 import quorate
-from releases import NEW, start
+from releases import NEW, NEW_PYTHON, start
 from servers import TIMEOUT, run
 
 NEW_PROGRAM = """
@@ -27,14 +23,13 @@ queue.put("plain")
 """
 
 
-@pytest.mark.skipif(not hasattr(quorate.Client, "queue"), reason="that release has no queues")
 def test_a_consumer_of_the_release_gets_every_item_and_none_early(servers):
     server = start(servers.member("serve"), NEW).wait()
     with quorate.Client(server.client) as client:
         queue, began, taken = client.queue("mail", max_deliveries=2), time.monotonic(), {}
         with pytest.raises(quorate.QuorateTimeoutError):
             queue.claim(timeout=0)
-        run(os.environ["QUORATE_PYTHON"], "-c", NEW_PROGRAM, server.client)
+        run(*NEW_PYTHON, "-c", NEW_PROGRAM, server.client)
         for _ in range(3):
             with queue.claim(timeout=TIMEOUT) as claim:
                 taken[claim.value, claim.name, claim.deliveries] = time.monotonic() - began

@@ -1,8 +1,6 @@
 """Replaces the members of a released cluster one at a time, under load from the released SDK, and then enables auth.
 
 `make upgrade-test` runs this with the release's Python SDK, and names the release's server in QUORATE_RELEASED.
-Release 6ea089f has cluster version 1, without users.
-Release b491792 has version 4, b4f6019b 5, a4b9d9ef 6, and 504290f9 7.
 """
 
 import contextlib
@@ -13,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
-from releases import NEW, OLD, start, supported
+from releases import NEW, OLD, start
 from servers import TIMEOUT, run, until
 
 ROOT, READER = "root:root-password", "reader:reader-password"
@@ -26,18 +24,11 @@ def etcdctl(member, *arguments):
     return done.stderr[done.stderr.index("Error:") :] if done.returncode else done.stdout
 
 
-def versions(*members):
-    """The cluster version, and by name the version that each member supports."""
-    endpoints = ",".join(member.client for member in members)
-    rows = json.loads(run(NEW, "cluster-version", "--endpoints", endpoints, "--output", "json").stdout)
-    return rows[0]["cluster_version"], {row["name"]: row["supported"] for row in rows}
-
-
-def reports(member):
-    """By name, the members that `quorate status` shows as up, and whether it knows their release."""
+def releases(member):
+    """By name, the release of each member that `quorate status` shows as up."""
     rows = json.loads(run(NEW, "status", "--endpoints", member.client, "--output", "json").stdout)
     members = (rows[0]["cluster"] or {}).get("members", [])
-    return {row["name"]: bool(row["quorate_version"]) for row in members if row["state"] == "up"}
+    return {row["name"]: row["quorate_version"] for row in members if row["state"] == "up"}
 
 
 def released_cluster(servers):
@@ -120,51 +111,36 @@ def cleanup():
         yield stack
 
 
-def test_three_members_are_replaced_under_load_and_one_goes_back_first(servers, cleanup):
+def test_three_members_are_replaced_under_load_and_one_can_go_back(servers, cleanup):
     members = one, two, three = released_cluster(servers)
-    old = supported(one)
     load = Load([member.client for member in members], cleanup)
+    versions = {binary: run(binary, "--version").stdout.split()[1] for binary in (OLD, NEW)}
 
-    def replace(member, binary, *flags):
-        stop(member)
-        start(member, binary, *flags).wait(version=old)
+    def lead(member):
+        member.until("it leads", lambda: not member.quorate("member", "lead", member.name, check=False).returncode)
         load.continues()
 
-    load.continues()
-    replace(one, NEW, "--max-cluster-version", old)
-    latest = supported(one)
-    replace(two, NEW)
-    assert versions(three, one) == (old, {"one": latest, "two": latest, "three": old})
-    if old == 1:
-        for change in (["user", "add", ROOT], ["role", "add", "root"], ["auth", "enable"]):
-            assert "cluster version" in etcdctl(one, *change)
-    shown = {"one": True, "two": True, "three": old > 1}
-    until("status works through either release", lambda: reports(one) == reports(three) == shown)
-    replace(three, NEW)
-    if old < latest:
-        until("the leader has seen the hold", lambda: any("holds it with" in each.output() for each in members))
-    replace(two, OLD)
-    assert versions(one) == (old, {"one": latest, "two": old, "three": latest})
-    replace(two, NEW)
-    replace(one, NEW)
-    until("the version has risen", lambda: all(versions(member)[0] == latest for member in members))
-    load.continues()
+    def replace(member, binary):
+        stop(member)
+        start(member, binary).wait()
+        load.continues()
+        shown = {each.name: versions[each.command[0]] for each in members}
+        until("status works through either release", lambda: all(releases(each) == shown for each in members))
 
-    if old < latest:
-        # Now the release can neither come back nor join, and its attempts do no harm.
-        stop(three)
-        assert start(three, OLD).process.wait(TIMEOUT) != 0
-        assert ("format" if old == 1 else "run the newer release") in three.output()
-        start(three, NEW).wait()
-        late = start(servers.member("serve", name="late"), OLD, "--join", one.peer)
-        rejection = "too old for this cluster's version" if old == 1 else "run the newer release"
-        until("the release is rejected", lambda: rejection in late.output())
-        assert set(versions(one)[1]) == {"one", "two", "three"}
-    else:
-        # The version has not changed, so the way back stays open without a hold.
-        replace(three, OLD)
-        replace(three, NEW)
     load.continues()
+    run(OLD, "cluster-version", "hold", "--endpoints", one.client)
+    replace(one, NEW)
+    lead(one)
+    replace(two, NEW)
+    lead(three)
+    replace(three, NEW)
+    replace(two, OLD)
+    replace(two, NEW)
+    one.quorate("cluster-version", "release")
+    # Both releases have the same cluster version, so the way back stays open without a hold.
+    replace(three, OLD)
+    lead(three)
+    replace(three, NEW)
     load.stop()
 
     assert load.tokens == sorted(set(load.tokens))
@@ -181,14 +157,11 @@ def test_three_members_are_replaced_under_load_and_one_goes_back_first(servers, 
 
 def test_users_of_the_release_are_enforced_throughout_an_upgrade(servers):
     members = released_cluster(servers)
-    old = supported(members[0])
-    if old == 1:
-        pytest.skip("that release has no users")
     etcdctl(members[0], "put", "key/a0", "0")
     enable_auth(members[0])
     for member in members:
         stop(member)
-        start(member, NEW).wait(version=old)
+        start(member, NEW).wait()
         for each in members:
             assert_enforced(each)
     with quorate.Client(
@@ -215,7 +188,6 @@ def assert_enforced(member):
     assert "permission denied" in etcdctl(member, "--user", READER, "get", "counter")
     assert "authentication failed" in etcdctl(member, "--user", "reader:wrong", "get", "key/a0")
     assert etcdctl(member, "--user", ROOT, "user", "list").split() == ["reader", "root"]
-    # The SDK of release 6ea089f cannot log in.
     with quorate.Client(member.client) as client, pytest.raises(quorate.QuorateError, match="user name is empty"):
         client.get("key/a0")
 

@@ -4,8 +4,8 @@
 //! for how long, `CHAOS_MEMBERS` of how many. Without them it is a short plan that is always the same. Only safety is
 //! asserted: nothing here depends on how fast anything is.
 //!
-//! With `QUORATE_RELEASED`, the path of an older server, the members start on that one, and are upgraded one at a time
-//! during the first half of the plan. `CHAOS_SECURE=true` turns on TLS and authentication instead.
+//! With `QUORATE_RELEASED`, the path of the last release's server, the members start on that one, and are upgraded one
+//! at a time during the first half of the plan. `CHAOS_SECURE=true` turns on TLS and authentication.
 
 mod accidents;
 mod availability;
@@ -92,10 +92,6 @@ async fn promises_are_kept_under_fire() -> Result<()> {
         again += &format!(" QUORATE_RELEASED={}", released.display());
     }
     let pki = security::pki(members)?;
-    ensure!(
-        pki.is_none() || released.is_none(),
-        "the older server has no TLS; unset QUORATE_RELEASED or CHAOS_SECURE"
-    );
     again += &format!(" CHAOS_SECURE={}", pki.is_some());
     println!("{again}");
     let plan = plan::draw(seed, members, Duration::from_secs(seconds));
@@ -171,8 +167,7 @@ async fn run(
             println!("Upgrade({number})");
             accidents::upgrade(cluster, number).await?;
         }
-        // The older release does not survive them.
-        if let Some((accident, number)) = step.accident.filter(|_| outdated.is_empty()) {
+        if let Some((accident, number)) = step.accident {
             println!("{accident:?} at {number}");
             let suffered = accidents::suffer(cluster, accident, number).await;
             suffered.with_context(|| format!("{accident:?} at member {number}"))?;

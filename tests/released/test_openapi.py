@@ -1,9 +1,12 @@
-"""Reads a release's OpenAPI document, and fails if today's lacks one of its operations, parameters, fields or types."""
+"""Today's OpenAPI document has every operation, parameter, field and type of the last release's."""
 
 import json
-import sys
 from collections.abc import Iterator
 from pathlib import Path
+
+from servers import ROOT
+
+from tests.released.test_manual import TREE
 
 PROSE = ("description", "summary", "example", "examples")
 
@@ -20,5 +23,9 @@ def facts(node: object, path: str = "") -> Iterator[str]:
         yield f"{path}: {node}"
 
 
-lost = set(facts(json.load(sys.stdin))) - set(facts(json.loads(Path(sys.argv[1]).read_text())))
-sys.exit("\n".join(["The OpenAPI document has lost:", *sorted(lost)]) if lost else 0)
+def described(tree: Path) -> set[str]:
+    return set(facts(json.loads((tree / "docs/reference/openapi.json").read_text())))
+
+
+def test_nothing_is_lost():
+    assert sorted(described(TREE) - described(ROOT)) == []
