@@ -15,6 +15,8 @@ from sandbox import TIMEOUT, Addresses, Sandbox
 
 #: The crates that a Rust example may use.
 CRATES = {"quorate", "tokio", "futures", "reqwest", "axum"}
+#: The server has another version of this crate than the SDK's adapter.
+SERVERS_REQWEST = "#reqwest@0.12."
 
 
 def run_shell(blocks: list[Example], directory: Path, user: dict[str, str] | None = None) -> None:
@@ -89,7 +91,8 @@ def _crates() -> list[str]:
     flags = [f"-Ldependency={ROOT}/target/debug/deps"]
     for line in _output_of(cargo + shlex.split(_output_of(make))).splitlines():
         message = json.loads(line)
-        if message["reason"] == "compiler-artifact" and message["target"]["name"] in CRATES:
+        is_artifact = message["reason"] == "compiler-artifact"
+        if is_artifact and message["target"]["name"] in CRATES and SERVERS_REQWEST not in message["package_id"]:
             libraries = [file for file in message["filenames"] if file.endswith(".rlib")]
             flags += [f"--extern={message['target']['name']}={file}" for file in libraries]
     return flags
