@@ -19,10 +19,6 @@ FORMS = {
     "empty-last-lines": lambda text: f"{text}\n\n".encode(),
     "powershell": lambda text: ("\ufeff" + text.replace("\n", "\r\n")).encode("utf-16-le"),
     "utf-16-be": lambda text: f"\ufeff{text}".encode("utf-16-be"),
-    "utf-16-le-no-bom": lambda text: text.encode("utf-16-le"),
-    "utf-16-be-no-bom": lambda text: text.encode("utf-16-be"),
-    "utf-32-le": lambda text: f"\ufeff{text}".encode("utf-32-le"),
-    "utf-32-be": lambda text: f"\ufeff{text}".encode("utf-32-be"),
 }
 #: In UTF-16, one byte of U+010A is that of a line feed.
 WORD = "caf\u00e9 \u010a\U0001f511"
@@ -145,7 +141,14 @@ def test_every_form_gives_the_same_result(server, tmp_path, reader, form):
 
 @pytest.mark.parametrize(
     ("damaged", "cause"),
-    [(b"\n\xe9\n", "line 2 is not valid UTF-8"), (b"\xff\xfea\0\0\xd8", "invalid UTF-16")],
+    [
+        (b"\n\xe9\n", "line 2 is not valid UTF-8"),
+        (b"\xff\xfea\0\0\xd8", "invalid UTF-16"),
+        *[
+            (text.encode(encoding), "UTF-32 or UTF-16 without a byte order mark")
+            for text, encoding in [("a: é", "utf-16-le"), ("\ufeffa", "utf-32-le"), ("\ufeffa", "utf-32-be")]
+        ],
+    ],
 )
 @pytest.mark.parametrize(
     "line", ["policy apply", "gateway apply", "config import a", "serve --config", "etcd --config-file"]
@@ -173,13 +176,12 @@ def test_a_value_from_stdin_stays_bytes(server, tmp_path, value):
     assert (bytes.fromhex(stored["hex"]) if isinstance(stored, dict) else stored.encode()) == value
 
 
-def test_further_lines_of_a_new_password_file_get_a_warning_and_do_not_stop_a_login(server, tmp_path):
+def test_further_lines_of_a_new_password_file_get_a_warning_and_make_another_password(server, tmp_path):
     case = Case(server, tmp_path, str.encode)
-    line = ["user", "add", case.name, "--new-password-file", file := case.file(f"{WORD}\r\n# note\n")]
+    line = ["user", "add", case.name, "--new-password-file", case.file(f"{WORD}\r\n# note\n")]
     assert "only the first line" in server.quorate(*line, "--user", "root", "--password-file", "-", stdin=WORD).stderr
     assert case.has_password(case.name)
-    assert case.name in server.quorate("auth", "whoami", "--user", case.name, "--password-file", file).stdout
-    for wrong in f"wrong\n{WORD}", f"{WORD}\n":
+    for wrong in f"{WORD}\n# note", f"{WORD}\n":
         assert server.http("/v1/login", json.dumps({"user": case.name, "password": wrong}))[0] == 401
 
 

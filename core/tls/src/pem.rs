@@ -19,7 +19,7 @@ impl Block {
     }
 }
 
-/// The blocks of a text in UTF-8, UTF-16 or UTF-32; none if it is DER.
+/// The blocks of a text in UTF-8 or UTF-16; none if it is DER.
 #[must_use]
 pub fn blocks(bytes: &[u8]) -> Vec<Block> {
     // The comments around the blocks may be in any code page.

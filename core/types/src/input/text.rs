@@ -9,90 +9,45 @@ use std::io::{ErrorKind, Read};
 /// Maximum size of a password or a token in a file.
 pub const MAX_SECRET_BYTES: usize = 4096;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
+const ZERO_BYTES: &str =
+    "it has zero bytes, like UTF-32 or UTF-16 without a byte order mark; convert the text to UTF-8";
 
-/// UTF-16 or UTF-32.
-#[derive(Clone, Copy)]
-struct Wide {
-    unit_bytes: usize,
-    is_big_endian: bool,
-    has_mark: bool,
-}
-
-impl Wide {
-    /// Detects the encoding by its byte order mark, or UTF-16 by the zero bytes of two Latin characters.
-    fn detect(bytes: &[u8]) -> Option<Self> {
-        let (unit_bytes, is_big_endian, has_mark) = match bytes {
-            [0xff, 0xfe, 0, 0, ..] => (4, false, true),
-            [0, 0, 0xfe, 0xff, ..] => (4, true, true),
-            [0xff, 0xfe, ..] => (2, false, true),
-            [0xfe, 0xff, ..] => (2, true, true),
-            [1..=255, 0, 1..=255, 0, ..] => (2, false, false),
-            [0, 1..=255, 0, 1..=255, ..] => (2, true, false),
-            _ => return None,
-        };
-        Some(Self {
-            unit_bytes,
-            is_big_endian,
-            has_mark,
-        })
-    }
-
-    /// `None` if the last unit is incomplete.
-    fn units(self, bytes: &[u8]) -> Option<impl Iterator<Item = u32>> {
-        let append = |unit: u32, byte: &u8| (unit << 8) | u32::from(*byte);
-        let units = bytes.chunks_exact(self.unit_bytes);
-        let is_complete = units.remainder().is_empty();
-        is_complete.then_some(units.map(move |unit| match self.is_big_endian {
-            true => unit.iter().fold(0, append),
-            false => unit.iter().rev().fold(0, append),
-        }))
-    }
-
-    fn decode(self, bytes: &[u8]) -> Option<String> {
-        let units = self.units(bytes)?;
-        if self.unit_bytes == 4 {
-            return units.map(char::from_u32).collect();
-        }
-        let characters = char::decode_utf16(units.map(|unit| unit as u16));
-        characters.map(Result::ok).collect()
-    }
-}
-
-/// Converts UTF-16 and UTF-32 to UTF-8. Other bytes are unchanged.
+/// Converts UTF-16 with a byte order mark, which PowerShell 5 writes, to UTF-8. Other bytes are unchanged.
 fn transcode(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
-    let Some(wide) = Wide::detect(bytes) else {
-        return Ok(bytes.into());
+    let unit = match bytes {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ => return Ok(bytes.into()),
     };
-    let is_binary = |c: char| c.is_control() && !c.is_ascii_whitespace();
-    match wide.decode(bytes) {
-        Some(text) if wide.has_mark || !text.contains(is_binary) => Ok(text.into_bytes().into()),
-        None if wide.has_mark => Err(format!(
-            "invalid UTF-{}; convert the text to UTF-8",
-            8 * wide.unit_bytes
-        )),
-        _ => Ok(bytes.into()),
+    let (pairs, rest) = bytes.as_chunks();
+    match String::from_utf16(&Vec::from_iter(pairs.iter().copied().map(unit))) {
+        Ok(text) if text.contains('\0') => Err(ZERO_BYTES.to_owned()),
+        Ok(text) if rest.is_empty() => Ok(text.into_bytes().into()),
+        _ => Err("invalid UTF-16; convert the text to UTF-8".to_owned()),
     }
 }
 
-/// Decodes UTF-8, UTF-16, or UTF-32 with a byte order mark, and removes the mark.
+/// Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark.
 ///
 /// # Errors
-/// For any other encoding, since the code pages cannot be told apart.
+/// For any other encoding.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let bytes = transcode(bytes)?;
+    if bytes.contains(&0) {
+        return Err(ZERO_BYTES.to_owned());
+    }
     let text = str::from_utf8(&bytes).map_err(|error| {
         let line = bytes[..error.valid_up_to()].split(|&byte| byte == b'\n');
         let line = line.count();
         format!("line {line} is not valid UTF-8; convert the text to UTF-8")
     })?;
-    Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned())
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
 /// Reads a source to its end and decodes it.
 fn read(source: impl Read, max_bytes: usize) -> Result<String, String> {
-    // UTF-32 takes up to four times the bytes, and its mark.
-    let (limit, mut bytes) = (4 * max_bytes + 4, Vec::new());
+    // UTF-16 takes up to twice the bytes, plus its mark and a last CRLF.
+    let (limit, mut bytes) = (2 * max_bytes + 6, Vec::new());
     let read = source.take(limit as u64 + 1).read_to_end(&mut bytes);
     if read.map_err(|error| error.to_string())? > limit {
         return Err(too_large(max_bytes));
@@ -139,7 +94,7 @@ pub fn secret(source: impl Read) -> Result<String, String> {
 /// As [`secret`].
 pub fn first_line(mut source: impl Read) -> Result<String, String> {
     let (mut line, mut byte) = (Vec::new(), [0]);
-    while !ends_with_line_feed(&line) && line.len() <= 8 * MAX_SECRET_BYTES {
+    while !ends_with_line_feed(&line) && line.len() <= 4 * MAX_SECRET_BYTES {
         match source.read_exact(&mut byte) {
             Ok(()) => line.extend(byte),
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => break,
@@ -150,15 +105,15 @@ pub fn first_line(mut source: impl Read) -> Result<String, String> {
 }
 
 fn ends_with_line_feed(bytes: &[u8]) -> bool {
-    let Some(wide) = Wide::detect(bytes) else {
-        return bytes.ends_with(b"\n");
-    };
-    let last = &bytes[(bytes.len() - 1) / wide.unit_bytes * wide.unit_bytes..];
-    wide.units(last)
-        .is_some_and(|mut units| units.next() == Some('\n'.into()))
+    let is_even = bytes.len().is_multiple_of(2);
+    match bytes {
+        [0xff, 0xfe, ..] => is_even && bytes.ends_with(b"\n\0"),
+        [0xfe, 0xff, ..] => is_even && bytes.ends_with(b"\0\n"),
+        _ => bytes.ends_with(b"\n"),
+    }
 }
 
-/// A list with one item on each line. Items are bytes: only UTF-16 and UTF-32 are converted.
+/// A list with one item on each line. Items are bytes: only UTF-16 with a byte order mark is converted.
 pub struct Lines<'a>(Cow<'a, [u8]>);
 
 impl<'a> Lines<'a> {
