@@ -42,7 +42,6 @@ UNLIKE_ETCD = {
     "root-without-constraints": BOTH,
     "root-without-cert-sign": BOTH,
     "root-unknown-critical": BOTH,
-    "root-only-server-auth": BOTH,
     "directory-not-critical": NEITHER,
 }
 #: etcd and etcdctl cannot parse these leaves, and so cannot present them.
@@ -228,6 +227,7 @@ CASES = {
     "root-without-cert-sign": case(NEITHER, root=[CA, key_usage(0x82)]),
     "root-unknown-critical": case(NEITHER, root=[CA, UNKNOWN]),
     "root-only-server-auth": case(SERVER, root=[CA, usages(SERVER_AUTH)]),
+    "root-only-client-auth": case(CLIENT, root=[CA, usages(CLIENT_AUTH)]),
     "root-pathlen-0": case(NEITHER, [CA], root=[authority(0)]),
     "root-pathlen-1": case(BOTH, [authority(0)], root=[authority(1)]),
     "root-renewed": case(BOTH, then=renewed_root),

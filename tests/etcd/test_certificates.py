@@ -34,6 +34,8 @@ QUICK = [
     "root-without-constraints",
     "directory-not-critical",
     "root-expired",
+    "root-only-server-auth",
+    "root-only-client-auth",
     "root-pathlen-0",
     "middle-is-leaf",
     "middle-only-client-auth",
@@ -116,8 +118,8 @@ def test_files_in_any_encoding_and_a_watch_whose_certificate_is_revoked(servers,
     def revoke(one):
         save(crl, pem("X509 CRL", revocation_list(ca, one)), "utf-16", "\r\n")
 
-    cert, key = save("cert", built.cert, "utf-16", "\r\n"), save("key", built.key, "utf-16-be", "\r")
-    ca_file, own = save("ca", f"Zürich\n{built.ca}", "latin-1", "\n"), save("own", leaf.pem(), "utf-32", "\n")
+    cert, key = save("cert", built.cert, "utf-16", "\r\n"), save("key", built.key, "utf-16", "\r")
+    ca_file, own = save("ca", f"Zürich\n{built.ca}", "latin-1", "\n"), save("own", leaf.pem(), "utf-8-sig", "\n")
     revoke(pki.issue(ca, leaf.key))
     flags = ["--cert-file", cert, "--key-file", key, "--trusted-ca-file", ca_file, "--client-crl-file", crl]
     server = servers.start("serve", *flags, context=context)

@@ -19,10 +19,10 @@ import (
 var (
 	errDirectory = errors.New("a directoryName constraint is violated")
 	// Go's reasons that also hold for a chain that webpki accepts.
-	unsafeByGo = regexp.MustCompile(`has expired|too many intermediates|invalid policies|verification (error|failure)|` +
+	unsafeByGo = regexp.MustCompile(`has expired|incompatible key usage|too many intermediates|invalid policies|verification (error|failure)|` +
 		`insecure algorithm|below 2048|leaf's key|directoryName|is not permitted by|is excluded by|certificate is valid for`)
 	// The reasons for which Quorate may reject a chain that only webpki accepts.
-	unsafeByQuorate = regexp.MustCompile(`which (expired|becomes valid|is not allowed to sign|allows fewer CAs)|` +
+	unsafeByQuorate = regexp.MustCompile(`which (expired|becomes valid|is not allowed to sign|allows fewer CAs|lacks the extended)|` +
 		`IPv4-mapped|^lacks the certificate policy|^has an unsupported key|^has an unreadable root`)
 )
 

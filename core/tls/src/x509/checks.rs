@@ -27,6 +27,7 @@ pub(super) const UNSUPPORTED_ALGORITHM: &str = "has a signature in its chain wit
 /// name constraints. `path` has the leaf first.
 pub(super) fn after_webpki(
     path: &[&Certificate<'_>],
+    usage: Usage,
     now: UnixTime,
 ) -> Result<(), CertificateError> {
     let [leaf, intermediates @ .., root] = path else {
@@ -49,6 +50,7 @@ pub(super) fn after_webpki(
         return Err(ca.blame(CANNOT_SIGN));
     }
     root.check_dates(now)
+        .and_then(|()| root.check_purpose(usage))
         .map_err(|error| root.blame(&certificate_defect(&error)))?;
     root.check_depth(intermediates.len())?;
     mapped_addresses(path)?;

@@ -41,7 +41,7 @@ pub(super) fn verify(chain: &Chain<'_>) -> Result<(), Box<Rejection>> {
             .chain(cas)
             .chain([root.map(|at| roots[at])]);
         let path: Vec<_> = path.collect::<Option<_>>().ok_or(Error::BadDer)?;
-        checks::after_webpki(&path, chain.now).map_err(|error| {
+        checks::after_webpki(&path, chain.usage, chain.now).map_err(|error| {
             objection.set(Some(error));
             Error::CertDistrusted
         })
