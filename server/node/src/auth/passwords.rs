@@ -111,8 +111,8 @@ impl Passwords {
         if name.len() > MAX_NAME_BYTES {
             return Ok(false);
         }
-        // New, small buffers, since they may outlive the request.
-        let forms = forms(&password);
+        // A new, small buffer, since it may outlive the request.
+        let given = Vec::from_iter(password.bytes().take(MAX_PASSWORD_BYTES));
         drop(password);
         let network = source.address.map(network);
         let place = self.by_connection.join((source.connection, name));
@@ -122,21 +122,11 @@ impl Passwords {
 
         let (name, pool, exists) = (name.to_owned(), Arc::clone(&self.pool), hash.is_some());
         let hash = hash.unwrap_or_else(|| decoy(pool.cost));
-        let tags = Vec::from_iter(
-            forms
-                .iter()
-                .map(|form| hmac::sign(&pool.key, &[hash.as_bytes(), b" ", form].concat())),
-        );
+        let tag = hmac::sign(&pool.key, &[hash.as_bytes(), b" ", &given].concat());
         let remembered = pool.accepted.lock().get(&name).copied();
         let miss = remembered.and_then(|_| Arc::clone(&self.misses).try_acquire_owned().ok());
         let place = match remembered.filter(|_| miss.is_some()) {
-            Some(known)
-                if tags
-                    .iter()
-                    .any(|tag| known.as_ref().ct_eq(tag.as_ref()).into()) =>
-            {
-                return Ok(true);
-            }
+            Some(known) if known.as_ref().ct_eq(tag.as_ref()).into() => return Ok(true),
             // The delay shows that the password is wrong, so the address pays even if the client leaves now.
             Some(_) => self
                 .by_address
@@ -153,18 +143,15 @@ impl Passwords {
         let attempt = tokio::spawn(async move {
             let _held = (first_turn, second_turn, miss, place.first().await);
             let began = Instant::now();
-            let is_right = move |form: Vec<u8>| bcrypt::verify(form, &hash).unwrap_or(false);
-            let matching = pool
-                .run(move || forms.into_iter().position(is_right))
-                .await?;
-            if let Some(form) = matching.filter(|_| exists) {
-                pool.accept(name, tags[form]);
+            let is_right = move || bcrypt::verify(given, &hash).unwrap_or(false);
+            if pool.run(is_right).await? && exists {
+                pool.accept(name, tag);
                 return Ok(true);
             }
             // An unknown name could be a mistyped password.
             let user = exists.then_some(name);
             tracing::info!(user, address = ?source.address, "login failed");
-            tokio::time::sleep_until(began + FAILURE_TIME * tags.len() as u32).await;
+            tokio::time::sleep_until(began + FAILURE_TIME).await;
             Ok(false)
         });
         attempt.await.unwrap_or_else(|_| Err(server_stopped()))
@@ -192,18 +179,6 @@ impl Pool {
         }
         accepted.insert(name, tag);
     }
-}
-
-/// The passwords that a login may mean. `user add` takes a file's first line, and clients send all of the file.
-fn forms(password: &str) -> Vec<Vec<u8>> {
-    let lines = password.trim_end_matches(['\r', '\n']).split_once('\n');
-    let first_line = lines
-        .map(|(first, _)| first.trim_end_matches('\r'))
-        .filter(|first| !first.is_empty());
-    let forms = first_line.into_iter().chain([password]);
-    forms
-        .map(|form| form.bytes().take(MAX_PASSWORD_BYTES).collect())
-        .collect()
 }
 
 /// Checks etcd's `hashedPassword`, which is a bcrypt hash in base64.
