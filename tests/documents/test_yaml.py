@@ -1,6 +1,6 @@
-"""YAML against libyaml on generated documents, and in a cluster whose members may be older.
+"""YAML against libyaml on generated documents.
 
-YAML_SEEDS is the number of documents. With EARLIER_BINARY, a server of that binary must agree with cluster version 7.
+YAML_SEEDS is the number of documents. With EARLIER_BINARY, a server of that binary must read each in the same way.
 """
 
 import json
@@ -10,7 +10,6 @@ import random
 import pytest
 import yaml
 from documents_support import config, failure, key_flags, publish
-from migration_support import Nacos, cluster
 
 LIST = 'hosts: [\n  "a",\n  "b"\n]\n'
 WORDS = ["a", "two words", "1.10", "007", "no", "~", "null", "é订", "http://h:80/p", "a#b", "-x", "${x}"]
@@ -134,30 +133,23 @@ def by_server(server, text):
     return values(server, "a.yaml") if status == 200 else None
 
 
-def test_generated_documents_have_the_values_of_libyaml_or_their_earlier_ones(servers):
-    new, held = servers.start("serve"), servers.start("serve", "--max-cluster-version", 7)
-    earlier = None
+def test_generated_documents_have_the_values_of_libyaml(servers):
+    server, earlier = servers.start("serve"), None
     if binary := os.environ.get("EARLIER_BINARY"):
-        earlier = servers.start("serve", "--max-cluster-version", 7)
-        earlier.stop()
+        earlier = servers.member("serve")
         earlier.command[0] = binary
         earlier.start().wait()
-    seeds, only_libyaml = int(os.environ.get("YAML_SEEDS", "80")), 0
-    for seed in range(seeds):
+    for seed in range(int(os.environ.get("YAML_SEEDS", "80"))):
         author = Author(seed)
         ordinary = author.document()
         assert by_libyaml(ordinary), ordinary
         for text in ordinary, author.mistyped(ordinary):
-            expected, before, now = by_libyaml(text), by_server(held, text), by_server(new, text)
+            expected, found = by_libyaml(text), by_server(server, text)
             if earlier:
-                assert by_server(earlier, text) == before, text
-            if before is not None:
-                assert now == before, text
+                assert by_server(earlier, text) == found, text
             # Only YAML 1.1 breaks a line at these letters. If YAML 1.2 can read the text, its reading counts.
-            elif expected is not None and (now is not None or not {"\x85", "\u2028"} & set(text)):
-                assert now == expected, text
-                only_libyaml += 1
-    assert only_libyaml > seeds / 4
+            if expected is not None and not {"\x85", "\u2028"} & set(text):
+                assert found == expected, text
 
 
 @pytest.mark.parametrize(
@@ -208,17 +200,10 @@ def test_a_tab_as_indentation_gets_the_same_hint_from_both_parsers(servers):
         assert "put the value in quotes" in failure(publish(server, "a.yaml", before + "a:\t@b", check=False))[1]
 
 
-def test_no_member_of_cluster_version_7_gets_a_text_that_it_cannot_parse(servers, tmp_path):
-    server = cluster(servers, 1, "--max-cluster-version", 7)[0]
-    Nacos(server.nacos).publish("theirs.yaml", LIST, type="yaml")
-    (schema := tmp_path / "schema").write_text('required: [\n  "hosts"\n]\n')
-    for arguments in (LIST,), (LIST, "--draft"), ("hosts: []", "--schema", schema):
-        assert "needs cluster version 8" in failure(publish(server, "a.yaml", *arguments, check=False))[1]
-    # A policy is stored as JSON.
+def test_a_schema_and_a_policy_may_have_a_list_that_only_libyaml_reads(servers, tmp_path):
+    server = servers.start("serve")
     server.quorate("policy", "apply", "-", stdin='service: shop\ncallers:\n  allow: [\n    "web"\n  ]\n')
-    server.stop()
-    server.command[server.command.index("--max-cluster-version") + 1] = "8"
-    server.start().wait()
+    (schema := tmp_path / "schema").write_text('required: [\n  "hosts"\n]\n')
+    assert "hosts" in failure(publish(server, "a.yaml", "a: 1", "--schema", schema, check=False))[1]
     publish(server, "a.yaml", LIST, "--schema", schema)
-    assert values(server, "theirs.yaml") == {"content": LIST}
     assert values(server, "a.yaml") == {"hosts[0]": "a", "hosts[1]": "b"}

@@ -191,10 +191,7 @@ def test_an_error_in_a_file_names_the_line_of_a_no_break_space(tmp_path):
     )
 
 
-def test_an_alias_inside_its_own_anchor_is_null_in_a_file(servers, tmp_path):
-    server, path = servers.member("quorate-etcd"), tmp_path / "etcd.yml"
-    flags = dict(zip(server.command[2::2], server.command[3::2], strict=True)) | {"--name": "own"}
-    settings = "".join(f"{flag[2:]}: '{value}'\n" for flag, value in flags.items())
-    path.write_text(settings + "socket-options: &a {reuse-port: *a}\nunused: &b [*b]\n")
-    server.command[2:] = "--config-file", str(path)
-    assert ", own, " in server.start().wait().etcdctl("member", "list").stdout
+def test_an_alias_inside_its_own_anchor_is_rejected_in_a_file(tmp_path):
+    (path := tmp_path / "etcd.yml").write_text("data-dir: /dev/null/a\nunused: &b [*b]\n")
+    said = run(QUORATE, "etcd", "--config-file", path, check=False).stderr
+    assert "line 2: an alias is inside its own anchor" in said

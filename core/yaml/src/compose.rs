@@ -111,7 +111,6 @@ impl Composer<'_> {
         let unknown = || Why::Syntax("found an unknown anchor".to_owned()).at(line);
         let node = match self.anchors.get(name).ok_or_else(unknown)?.clone() {
             Some(anchored) => Node { line, ..anchored },
-            None if self.rules.cycles_are_null => Node::null(line),
             None => return Err(Why::Cycle.at(line)),
         };
         self.values += usize::from(!is_key);

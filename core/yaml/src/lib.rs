@@ -40,8 +40,6 @@ pub struct Rules {
     pub merges_quoted_key: bool,
     /// Whether the text after the first document is ignored.
     pub only_first: bool,
-    /// Whether an alias inside its own anchor is null. Otherwise the text is rejected.
-    pub cycles_are_null: bool,
 }
 
 impl Rules {
@@ -55,7 +53,6 @@ impl Rules {
         repeats: Repeats::Fail,
         merges_quoted_key: false,
         only_first: false,
-        cycles_are_null: false,
     };
 }
 

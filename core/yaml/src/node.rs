@@ -104,16 +104,6 @@ impl Node {
         }
     }
 
-    pub(crate) fn null(line: usize) -> Self {
-        let scalar = Scalar {
-            text: String::new(),
-            style: Style::Plain,
-            is_tagged_string: false,
-            location: Location::Bytes(0..0),
-        };
-        Self::new(line, Kind::Scalar(scalar), None)
-    }
-
     pub(crate) fn copy(&self) -> Self {
         Self {
             is_copy: true,

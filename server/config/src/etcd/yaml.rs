@@ -28,7 +28,6 @@ pub(super) fn load(text: &str) -> Result<Node, String> {
         max_size: MAX_SIZE,
         repeats: Repeats::LastWins,
         only_first: true,
-        cycles_are_null: true,
         ..Rules::DEFAULT
     };
     let loaded = quorate_yaml::load(text, &rules).map_err(|error| match error.why {
