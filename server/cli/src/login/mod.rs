@@ -147,7 +147,6 @@ async fn post<T: DeserializeOwned>(
             }
         };
         let why = match response["message"].as_str() {
-            _ if status == 404 => "this server has no single sign-on; upgrade it".to_owned(),
             Some(message) => message.to_owned(),
             None => format!("unexpected response with HTTP status {status}"),
         };

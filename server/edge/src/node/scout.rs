@@ -180,8 +180,6 @@ async fn query(url: &str, tls: &Outgoing, pin: Option<&[u8]>) -> Option<ClusterI
     describe(channel).await.ok()
 }
 
-/// # Errors
-/// `Unimplemented` from a member of an earlier release.
 pub async fn describe(member: Channel) -> Result<ClusterIdentity, Status> {
     let mut client = EdgesClient::new(member);
     Ok(client

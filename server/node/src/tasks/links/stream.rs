@@ -207,12 +207,11 @@ async fn open(
 
 fn reason(status: Status) -> String {
     let status = readable(status);
-    match status.code() {
-        Code::Unimplemented => "the server's release has no links; upgrade it".to_owned(),
-        _ if is_tls_failure(&status) => format!(
+    match is_tls_failure(&status) {
+        true => format!(
             "{} (a link gets its CA from 'link export --server-ca', and its certificate from 'link import --client-identity')",
             status.message()
         ),
-        _ => status.message().to_owned(),
+        false => status.message().to_owned(),
     }
 }
