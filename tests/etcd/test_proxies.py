@@ -1,4 +1,4 @@
-"""Outgoing requests use the environment's proxy, and still reach what can be reached without it.
+"""Outgoing requests take the one route that the proxy variables give them.
 
 Loopback is never proxied, so the URLs have the host 0.0.0.0, which Linux connects to 127.0.0.1.
 """
@@ -42,44 +42,62 @@ def closed(servers):
     return servers.address().replace("127.0.0.1", "0.0.0.0")
 
 
-def test_https_goes_through_the_proxy_unless_it_is_exempt(servers, trusted):
+def test_https_goes_through_the_proxy(servers, trusted):
     bucket, seen, host = Bucket(servers, trusted[0]), [], closed(servers)
     env = {"AWS_CA_BUNDLE": trusted[1], "HTTPS_PROXY": proxy_to(servers, bucket.port, seen)}
-    assert REACHED in listing(bucket, f"https://0.0.0.0:{bucket.port}", NO_PROXY="other, 0.0.0.0/8", **env)
     assert REACHED in listing(bucket, f"https://{host}", **env)
     assert seen == [(host, "Basic bWU6aHVudGVyMg==")]
 
 
-def test_a_proxy_for_other_traffic_breaks_nothing(servers, trusted):
+@pytest.mark.parametrize(
+    ("host", "exempt", "is_proxied"),
+    [
+        ("0.0.0.0", "other", True),
+        ("0.0.0.0", "0.0.0.0:1", True),
+        ("0.0.0.0", "0.0.0.0:{port}", False),
+        ("0.0.0.0", "other, 0.0.0.0/8", False),
+        ("0.0.0.0", "*", False),
+        ("127.0.0.1", "other", False),
+        ("localhost", "other", False),
+    ],
+)
+def test_plain_http_goes_through_the_proxy_unless_it_is_exempt(servers, host, exempt, is_proxied):
+    bucket, proxy, seen = Bucket(servers), Bucket(servers), []
+    bucket.intercept = proxy.intercept = lambda request: seen.append(request.path.split("?")[0])
+    url = f"http://{host}:{bucket.port}"
+    env = {"HTTP_PROXY": f"127.0.0.1:{proxy.port}", "NO_PROXY": exempt.format(port=bucket.port)}
+    assert REACHED in listing(bucket, url, **env)
+    assert seen == [f"{url}/ops" if is_proxied else "/ops"]
+
+
+def test_a_forbidden_request_is_not_repeated_directly(servers, trusted):
     bucket = Bucket(servers, trusted[0])
     bucket.intercept = lambda request: request.client_address[0] != "127.0.0.1" and error(403, "AccessDenied")
-    silent = servers.enter_context(socket.create_server(("127.0.0.1", 0)))
-    inspecting = Bucket(servers, tls(servers.directory / "other", "IP:0.0.0.0")[0])
-    error_page = serve(servers, lambda _: Reply(503, headers={"Content-Type": "text/html"}), trusted[0])
-    for proxy in (
-        "not a URL",
-        servers.address(),
-        f"127.0.0.1:{silent.getsockname()[1]}",
-        f"127.0.0.1:{serve(servers, lambda _: Reply(403))}",
-        proxy_to(servers, inspecting.port, []),
-        proxy_to(servers, error_page, []),
-        proxy_to(servers, bucket.port, []),
-    ):
-        said = listing(bucket, f"https://0.0.0.0:{bucket.port}", AWS_CA_BUNDLE=trusted[1], https_proxy=proxy)
-        assert REACHED in said, proxy
+    env = {"AWS_CA_BUNDLE": trusted[1], "https_proxy": proxy_to(servers, bucket.port, [])}
+    assert "AccessDenied" in listing(bucket, f"https://0.0.0.0:{bucket.port}", **env)
 
 
-def test_plain_http_uses_the_proxy_only_if_it_must(servers):
-    bucket, proxy, seen, host = Bucket(servers), Bucket(servers), [], closed(servers)
-    proxy.intercept = lambda request: seen.append(request.path.split("?")[0])
-    for address in f"0.0.0.0:{bucket.port}", host:
-        assert REACHED in listing(bucket, f"http://{address}", HTTP_PROXY=f"127.0.0.1:{proxy.port}")
-    assert seen == [f"http://{host}/ops"]
+@pytest.mark.parametrize(
+    ("scheme", "cause"),
+    [("http", "through the proxy {proxy}: proxy authentication required"), ("ftp", "HTTPS_PROXY is not a URL")],
+)
+def test_a_failing_proxy_is_named_without_its_password_and_is_not_bypassed(servers, trusted, scheme, cause):
+    seen, proxy = [], f"127.0.0.1:{serve(servers, lambda _: Reply(407))}"
+    issuer = serve(servers, lambda request: seen.append(request.path) or Reply(404), trusted[0])
+    flags = "--oidc-issuer", f"https://0.0.0.0:{issuer}", "--oidc-client-id", "quorate", "--oidc-ca-file", trusted[1]
+    env = {"HTTPS_PROXY": f"{scheme}://me:hunter2@{proxy}", "NO_PROXY": "other"}
+    server = servers.start("serve", *flags, env=env)
+    server.until("it warns", lambda: "cannot fetch the issuer's keys" in server.output())
+    assert cause.format(proxy=proxy) in server.output()
+    assert "hunter2" not in server.output() and not seen
 
 
-def test_an_error_has_the_causes_of_both_ways_and_no_password(servers):
-    proxy = f"http://me:hunter2@127.0.0.1:{serve(servers, lambda _: Reply(407))}"
-    flags = "--oidc-issuer", f"https://{closed(servers)}", "--oidc-client-id", "quorate"
-    server = servers.start("serve", *flags, env={"HTTPS_PROXY": proxy, "NO_PROXY": "other"})
-    server.until("it warns", lambda: "407 Proxy Authentication Required; and directly" in server.output())
-    assert "hunter2" not in server.output()
+def test_a_probe_sends_its_server_name_to_its_own_address(servers):
+    (context, ca), seen = tls(servers.directory / "pki", "DNS:web.invalid"), []
+    context.sni_callback = lambda _socket, name, _context: seen.append(name)
+    address = f"127.0.0.1:{serve(servers, lambda request: seen.append(request.headers['Host']) or Reply(), context)}"
+    server = servers.start("serve")
+    probe = "--probe", "https:/", "--probe-server-name", "web.invalid", "--probe-ca", ca
+    server.quorate("persistent", "add", "web", address, *probe)
+    server.until("it has probed", lambda: len(seen) >= 2)
+    assert seen[:2] == ["web.invalid", address]

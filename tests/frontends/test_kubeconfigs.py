@@ -62,13 +62,6 @@ def test_an_unusable_certificate_gives_way_to_the_token(servers, pki, sync):
     assert setup.seen() == TOKEN
 
 
-def test_the_environments_proxy_is_optional(servers, pki, sync):
-    setup = Setup(servers, pki, "HTTPS_PROXY")
-    setup.env["https_proxy"] = servers.address()
-    sync(setup)
-    assert setup.seen() == TOKEN
-
-
 def test_the_clusters_proxy_is_not_optional(servers, server, pki):
     setup = Setup(servers, pki, "HTTP proxy")
     setup.config.write_text(setup.config.read_text().replace(setup.proxy.address, servers.address()))

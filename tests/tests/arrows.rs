@@ -84,7 +84,6 @@ fn the_client_brings_no_http_library_unless_asked() {
     for package in ["quorate", "quorate-bridge", "quorate-python"] {
         assert_not_reached(package, &["reqwest", "url", "tower-http"]);
     }
-    assert_not_reached("quorate-server", &["reqwest"]);
     // The check itself can see what it forbids.
     let with = dependencies_with("quorate", &["--features", "reqwest"]);
     assert!(with.iter().any(|name| name == "reqwest"));

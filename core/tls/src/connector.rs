@@ -52,18 +52,29 @@ pub struct Connector {
     server_name: Option<ServerName<'static>>,
     uri_prefix: Option<Arc<str>>,
     check: Option<Arc<dyn ServerCheck>>,
-    alpn: &'static [u8],
     provider: Arc<CryptoProvider>,
     versions: &'static [&'static SupportedProtocolVersion],
 }
 
 #[derive(Clone, Debug)]
-enum Trust {
+pub(crate) enum Trust {
     /// Read at the first connection.
     System(Arc<OnceLock<Arc<Roots>>>),
     File(Arc<Reloading<Roots>>),
     Fixed(Arc<Roots>),
     Anyone,
+}
+
+impl Trust {
+    /// `None`: any certificate passes.
+    pub(crate) fn roots(&self) -> Option<Arc<Roots>> {
+        match self {
+            Self::System(roots) => Some(Arc::clone(roots.get_or_init(system_roots))),
+            Self::File(roots) => Some(roots.get()),
+            Self::Fixed(roots) => Some(Arc::clone(roots)),
+            Self::Anyone => None,
+        }
+    }
 }
 
 /// Trusts the system's CAs, and has no certificate.
@@ -75,7 +86,6 @@ impl Default for Connector {
             server_name: None,
             uri_prefix: None,
             check: None,
-            alpn: b"h2",
             provider: provider(),
             versions: rustls::ALL_VERSIONS,
         }
@@ -169,13 +179,6 @@ impl Connector {
         self
     }
 
-    /// Offers HTTP/1.1 instead of HTTP/2.
-    #[must_use]
-    pub fn for_http1(mut self) -> Self {
-        self.alpn = b"http/1.1";
-        self
-    }
-
     /// Offers only these TLS versions, and the cipher suites of this provider.
     #[must_use]
     pub fn with_protocol(
@@ -193,6 +196,20 @@ impl Connector {
         self.identity.as_ref()
     }
 
+    /// The name that replaces the host that is dialled, if there is one.
+    #[must_use]
+    pub fn server_name(&self) -> Option<&ServerName<'static>> {
+        self.server_name.as_ref()
+    }
+
+    /// The settings for a client of HTTP/1.1 that opens its own connections. Each handshake follows the files.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if no cipher suite fits the TLS versions.
+    pub fn for_http1(&self) -> Result<ClientConfig, Error> {
+        self.config(self.offer(), b"http/1.1")
+    }
+
     /// Shakes hands with `host`, a name or an IP address, over a new socket. It has no timeout of its own.
     ///
     /// # Errors
@@ -202,11 +219,8 @@ impl Connector {
             Some(name) => name.clone(),
             None => server_name(host)?,
         };
-        let offer = Arc::new(Offer {
-            identity: self.identity.as_ref().map(|identity| identity.get()),
-            was_requested: AtomicBool::new(false),
-        });
-        let connector = TlsConnector::from(Arc::new(self.config(Arc::clone(&offer))?));
+        let offer = self.offer();
+        let connector = TlsConnector::from(Arc::new(self.config(Arc::clone(&offer), b"h2")?));
         // Boxed, so that the future of every caller stays small.
         let opened = Box::pin(async {
             let mut stream = Box::new(connector.connect(name, socket).await?);
@@ -221,18 +235,20 @@ impl Connector {
             .map_err(|error: io::Error| self.failure(&error))
     }
 
-    fn config(&self, offer: Arc<Offer>) -> Result<ClientConfig, Error> {
-        let roots = match &self.trust {
-            Trust::System(roots) => Some(Arc::clone(roots.get_or_init(system_roots))),
-            Trust::File(roots) => Some(roots.get()),
-            Trust::Fixed(roots) => Some(Arc::clone(roots)),
-            Trust::Anyone => None,
-        };
+    fn offer(&self) -> Arc<Offer> {
+        Arc::new(Offer {
+            identity: self.identity.clone(),
+            was_requested: AtomicBool::new(false),
+        })
+    }
+
+    fn config(&self, offer: Arc<Offer>, alpn: &[u8]) -> Result<ClientConfig, Error> {
         let verifier = Verifier {
-            roots,
+            trust: self.trust.clone(),
+            server_name: self.server_name.clone(),
             uri_prefix: self.uri_prefix.clone(),
             check: self.check.clone(),
-            verified: OnceLock::new(),
+            legacy: None.into(),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions)
@@ -240,7 +256,7 @@ impl Connector {
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(offer);
-        config.alpn_protocols = vec![self.alpn.to_vec()];
+        config.alpn_protocols = vec![alpn.to_vec()];
         // A resumed session would skip the current CAs, and keep the previous certificate.
         config.resumption = Resumption::disabled();
         Ok(config)
@@ -282,17 +298,17 @@ async fn verdict(stream: &mut TlsStream<TcpStream>) -> io::Result<()> {
     .await
 }
 
-/// The certificate of one handshake.
+/// The client's certificate.
 #[derive(Debug)]
 struct Offer {
-    identity: Option<Arc<CertifiedKey>>,
+    identity: Option<Arc<Reloading<CertifiedKey>>>,
     was_requested: AtomicBool,
 }
 
 impl ResolvesClientCert for Offer {
     fn resolve(&self, _issuers: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         self.was_requested.store(true, Relaxed);
-        self.identity.clone()
+        self.identity.as_ref().map(|identity| identity.get())
     }
 
     fn has_certs(&self) -> bool {

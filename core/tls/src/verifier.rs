@@ -1,15 +1,17 @@
 //! Verifies a server's certificate: by its host name, by a URI, or not at all.
 
 use std::fmt::Debug;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
+use arc_swap::ArcSwapOption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, ProtocolVersion, SignatureScheme};
 
+use crate::connector::Trust;
 use crate::explain::defect;
 use crate::legacy::Verified;
-use crate::{Certificate, Roots, Usage, signature_schemes, verify_handshake};
+use crate::{Certificate, Usage, signature_schemes, verify_handshake};
 
 /// Whether a certificate has exactly one URI among its names, as SPIFFE requires, and that begins with `prefix`.
 #[must_use]
@@ -34,15 +36,16 @@ pub trait ServerCheck: Debug + Send + Sync {
     fn objection(&self, leaf: &Certificate<'_>) -> Option<String>;
 }
 
-/// The verifier of one handshake.
 #[derive(Debug)]
 pub(crate) struct Verifier {
-    /// `None`: any certificate passes.
-    pub(crate) roots: Option<Arc<Roots>>,
+    pub(crate) trust: Trust,
+    /// Replaces the host that is dialled.
+    pub(crate) server_name: Option<ServerName<'static>>,
     /// Replaces the check of the host name.
     pub(crate) uri_prefix: Option<Arc<str>>,
     pub(crate) check: Option<Arc<dyn ServerCheck>>,
-    pub(crate) verified: OnceLock<Verified>,
+    /// The latest leaf, if it has needed the fallback. It is counted when a handshake proves its key.
+    pub(crate) legacy: ArcSwapOption<(Vec<u8>, Verified)>,
 }
 
 impl Verifier {
@@ -54,8 +57,10 @@ impl Verifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let valid = verify_handshake(version, message, certificate, signature)?;
-        if let Some(verified) = self.verified.get() {
-            verified.record(certificate);
+        if let Some((leaf, verified)) = self.legacy.load().as_deref()
+            && *leaf == **certificate
+        {
+            verified.record(leaf);
         }
         Ok(valid)
     }
@@ -70,13 +75,15 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let Some(roots) = &self.roots else {
+        let Some(roots) = self.trust.roots() else {
             return Ok(ServerCertVerified::assertion());
         };
         let leaf = Certificate::parse(der).ok_or(CertificateError::BadEncoding)?;
+        let name = self.server_name.as_ref().unwrap_or(name);
         let host = self.uri_prefix.is_none().then_some(name);
         let verified = roots.verify(&leaf, intermediates, Usage::Server, host, now)?;
-        self.verified.get_or_init(|| verified);
+        let legacy = verified.form().map(|_| Arc::new((der.to_vec(), verified)));
+        self.legacy.store(legacy);
         if let Some(prefix) = &self.uri_prefix
             && !has_uri_prefix(der, prefix)
         {

@@ -82,6 +82,8 @@ pub async fn run(probe: &Probe, address: &str, own: &Connector) -> anyhow::Resul
     run_with(probe, None, address, own).await
 }
 
+const TIMED_OUT: &str = "the probe timed out";
+
 /// With `check`, an HTTP probe follows the rules of a Consul check, and may fail with [`Busy`].
 async fn run_with(
     probe: &Probe,
@@ -89,15 +91,16 @@ async fn run_with(
     address: &str,
     own: &Connector,
 ) -> anyhow::Result<()> {
+    let time = Duration::from_millis(probe.timeout_ms.into());
     let probing = async {
         match &probe.kind {
-            Some(Kind::HttpPath(path)) => http::probe(address, path, None, check, own).await,
+            Some(Kind::HttpPath(path)) => http::probe(address, path, None, check, own, time).await,
             Some(Kind::GrpcService(service)) => ask_health(address, service, None).await,
             Some(Kind::Tls(settings)) => {
                 let tls = tls::connector(settings, own, address)?;
                 match settings.request.as_ref().context("the probe has no kind")? {
                     Request::HttpPath(path) => {
-                        http::probe(address, path, Some(tls), check, own).await
+                        http::probe(address, path, Some(tls), check, own, time).await
                     }
                     Request::GrpcService(service) => ask_health(address, service, Some(&tls)).await,
                 }
@@ -106,10 +109,9 @@ async fn run_with(
             Some(Kind::Tcp(_)) | None => connect(address).await.map(drop),
         }
     };
-    let time = Duration::from_millis(probe.timeout_ms.into());
     tokio::time::timeout(time, probing)
         .await
-        .context("the probe timed out")?
+        .context(TIMED_OUT)?
 }
 
 /// A failed probe's output. The target wrote part of it, so it is made one short line without control characters.

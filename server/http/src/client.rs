@@ -1,54 +1,58 @@
-//! Sends requests, repeats them, and keeps idle connections.
+//! Configures reqwest for a server, sends requests, and repeats them.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use http::header::{CONNECTION, CONTENT_TYPE, PROXY_AUTHORIZATION};
-use http::{HeaderValue, StatusCode};
+use http::HeaderValue;
+use http::header::CONNECTION;
 use parking_lot::Mutex;
 use quorate_tls::Connector;
-use tokio::time::{Instant, sleep};
+use reqwest_tls as reqwest;
+use tokio::time::sleep;
+use url::{Host, Url};
 
-use crate::error::within;
-use crate::route::Connection;
-use crate::{Backoff, Body, Error, Request, Response, Route, Target, is_transient};
+use crate::error::{cause, within};
+use crate::lookup::Resolver;
+use crate::{Backoff, Body, Error, Proxy, Request, Response, Route, Target, is_transient};
 
 /// A response with a longer `Retry-After` is returned to the caller.
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// Connecting may take a sixth of a request's timeout, and at least this long.
+/// Connecting may take a sixth of a request's timeout, and at least this long. A name's addresses share that time.
 const MIN_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for the direct connection after a request through a proxy was blocked.
-const BYPASS_TIMEOUT: Duration = Duration::from_secs(2);
 /// S3 closes a connection after 20 s, and a firewall may drop one silently.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(15);
 const MAX_IDLE_CONNECTIONS: usize = 256;
 
-/// An HTTP client. Clones share their idle connections.
+/// An HTTP client that follows no redirect. Clones share their idle connections.
 #[derive(Clone)]
 pub struct Client {
     tls: Connector,
     route: Route,
-    pool: Option<Arc<Pool>>,
+    kept: Option<Arc<Mutex<HashMap<Target, Server>>>>,
 }
 
-#[derive(Default)]
-pub(crate) struct Pool(Mutex<Vec<(Instant, Connection)>>);
+/// reqwest's client for one target.
+#[derive(Clone)]
+struct Server {
+    http: reqwest::Client,
+    origin: Url,
+    proxy: Option<Proxy>,
+    connect_timeout: Duration,
+}
 
 impl Client {
     /// Each request gets a connection of its own.
     pub fn new(tls: Connector, route: Route) -> Self {
-        Self {
-            tls: tls.for_http1(),
-            route,
-            pool: None,
-        }
+        let kept = None;
+        Self { tls, route, kept }
     }
 
-    /// Reuses connections. A request that fails on an old one is sent again, so all requests must be idempotent.
+    /// Reuses connections.
     #[must_use]
     pub fn with_keep_alive(mut self) -> Self {
-        self.pool = Some(Arc::default());
+        self.kept = Some(Arc::default());
         self
     }
 
@@ -82,95 +86,76 @@ impl Client {
     ) -> BoxFuture<'a, Result<Response<Body>, Error>> {
         Box::pin(within(request.timeout, async move {
             let target = request.target()?;
-            if let Some(idle) = self.pool.as_ref().and_then(|pool| pool.take(target))
-                && let Ok(response) = self.exchange(idle, request).await
-            {
-                return Ok(self.bypass(request, response).await);
+            let known = self
+                .kept
+                .as_ref()
+                .and_then(|kept| kept.lock().get(target).cloned());
+            let server = known.map_or_else(|| self.server(target, request.timeout), Ok)?;
+            let mut message = request.message(server.origin.clone())?;
+            if self.kept.is_none() {
+                let close = HeaderValue::from_static("close");
+                message.headers_mut().insert(CONNECTION, close);
             }
-            let timeout = MIN_CONNECT_TIMEOUT.max(request.timeout / 6);
-            let connection = self.route.connect(target, &self.tls, timeout).await?;
-            let response = self.exchange(connection, request).await?;
-            Ok(self.bypass(request, response).await)
+            let sent = server.http.execute(message).await;
+            let mut incoming = sent.map_err(|error| server.failure(error))?;
+            let status = incoming.status();
+            match &self.kept {
+                // A new connection may reach a healthier server.
+                Some(kept) if is_transient(status) => drop(kept.lock().remove(target)),
+                Some(kept) => drop(kept.lock().entry(target.clone()).or_insert(server)),
+                None => {}
+            }
+            let (headers, timeout) = (std::mem::take(incoming.headers_mut()), request.timeout);
+            Ok(Response {
+                status,
+                headers,
+                body: Body { incoming, timeout },
+            })
         }))
     }
 
-    /// Sends a forbidden request again without the environment's proxy: a server may admit only its own network, as a bucket
-    /// behind a VPC endpoint does. Likewise after an error page, with which a proxy that inspects TLS reports an unreachable server.
-    async fn bypass(&self, request: &Request, response: Response<Body>) -> Response<Body> {
-        let proxy = response
-            .body
-            .connection
-            .as_ref()
-            .and_then(|one| one.proxy.as_ref());
-        let is_page = response
-            .headers
-            .get(CONTENT_TYPE)
-            .is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
-        let is_blocked = response.status == StatusCode::FORBIDDEN
-            || (is_page && matches!(response.status.as_u16(), 502..=504));
-        if !is_blocked || !proxy.is_some_and(|proxy| proxy.is_optional) {
-            return response;
+    fn server(&self, target: &Target, timeout: Duration) -> Result<Server, Error> {
+        let (proxy, mut origin) = (self.route.proxy(target)?, target.origin()?);
+        let connect_timeout = MIN_CONNECT_TIMEOUT.max(timeout / 6).min(timeout);
+        let mut builder = reqwest::Client::builder()
+            .use_preconfigured_tls(self.tls.for_http1().map_err(Error::permanent)?)
+            .redirect(reqwest::redirect::Policy::none())
+            .no_proxy()
+            .connect_timeout(connect_timeout)
+            .pool_idle_timeout(MAX_IDLE_TIME)
+            .pool_max_idle_per_host(self.kept.as_ref().map_or(0, |_| MAX_IDLE_CONNECTIONS));
+        let mut dialled = None;
+        if let Some(Proxy(url)) = &proxy {
+            builder = builder.proxy(reqwest::Proxy::all(url.clone()).map_err(Error::permanent)?);
+        } else if let Some(name) = self.tls.server_name().filter(|_| target.is_tls)
+            && let Ok(Host::Domain(name)) = Host::parse(&name.to_str())
+        {
+            // reqwest takes the handshake's server name from the URL.
+            origin.set_host(Some(&name)).map_err(Error::permanent)?;
+            dialled = Some(target.host_and_port().0.to_owned());
         }
-        let direct = async {
-            let connection = Route::Direct
-                .connect(request.target()?, &self.tls, BYPASS_TIMEOUT)
-                .await?;
-            self.exchange(connection, request).await
-        };
-        direct.await.unwrap_or(response)
-    }
-
-    async fn exchange(
-        &self,
-        mut connection: Connection,
-        request: &Request,
-    ) -> Result<Response<Body>, Error> {
-        let forwarder = connection
-            .proxy
-            .as_ref()
-            .filter(|proxy| proxy.forwards(&connection.target));
-        let mut message = request.message(forwarder.is_some())?;
-        if let Some(login) = forwarder.and_then(|proxy| proxy.login()) {
-            message
-                .headers_mut()
-                .insert(PROXY_AUTHORIZATION, login.clone());
-        }
-        if self.pool.is_none() {
-            message
-                .headers_mut()
-                .insert(CONNECTION, HeaderValue::from_static("close"));
-        }
-        connection.requests.ready().await.map_err(Error::of)?;
-        let response = connection.requests.send_request(message).await;
-        let (head, incoming) = response.map_err(Error::of)?.into_parts();
-        // After an error, a new connection may reach another server or take the other route.
-        let is_healthy = head.status != StatusCode::FORBIDDEN && !is_transient(head.status);
-        let body = Body {
-            incoming,
-            timeout: request.timeout,
-            connection: Some(connection),
-            pool: self.pool.clone().filter(|_| is_healthy),
-        };
-        Ok(Response {
-            status: head.status,
-            headers: head.headers,
-            body,
+        let http = builder.dns_resolver2(Resolver { dialled }).build();
+        Ok(Server {
+            http: http.map_err(Error::permanent)?,
+            origin,
+            proxy,
+            connect_timeout,
         })
     }
 }
 
-impl Pool {
-    fn take(&self, target: &Target) -> Option<Connection> {
-        let mut idle = self.0.lock();
-        idle.retain(|(since, one)| since.elapsed() < MAX_IDLE_TIME && !one.requests.is_closed());
-        let at = idle.iter().rposition(|(_, one)| one.target == *target)?;
-        Some(idle.remove(at).1)
-    }
-
-    pub(crate) fn keep(&self, connection: Connection) {
-        let mut idle = self.0.lock();
-        if idle.len() < MAX_IDLE_CONNECTIONS {
-            idle.push((Instant::now(), connection));
+impl Server {
+    fn failure(&self, error: reqwest::Error) -> Error {
+        let way = self.proxy.as_ref();
+        let way = way.map_or_else(String::new, |proxy| format!(" through the proxy {proxy}"));
+        match quorate_tls::explain(&error) {
+            Some(why) if way.is_empty() => Error::Permanent(why),
+            Some(why) => Error::Permanent(format!("cannot connect{way}: {why}")),
+            None if !error.is_connect() => {
+                Error::Connection(format!("the request{way} failed: {}", cause(error)))
+            }
+            None if error.is_timeout() && way.is_empty() => Error::Timeout(self.connect_timeout),
+            None => Error::Connection(format!("cannot connect{way}: {}", cause(error))),
         }
     }
 }

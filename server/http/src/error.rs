@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use http::StatusCode;
-use quorate_types::ErrorCode;
 
 /// A request's failure. Its text is a clause, and quotes no path, header or body.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -23,17 +22,15 @@ impl Error {
         !matches!(self, Self::Permanent(_))
     }
 
-    pub(crate) fn of(error: impl Into<anyhow::Error>) -> Self {
-        let error = error.into();
-        match error.downcast_ref::<quorate_types::Error>() {
-            Some(tls) if tls.code() != ErrorCode::Unavailable => {
-                Self::Permanent(tls.message().to_owned())
-            }
-            _ => Self::Connection(
-                quorate_tls::explain(error.as_ref()).unwrap_or_else(|| format!("{error:#}")),
-            ),
-        }
+    pub(crate) fn permanent(why: impl ToString) -> Self {
+        Self::Permanent(why.to_string())
     }
+}
+
+/// The innermost error. Those around it name only reqwest's layers, and the URL.
+pub(crate) fn cause(error: reqwest_tls::Error) -> String {
+    let error = anyhow::Error::new(error.without_url());
+    error.root_cause().to_string()
 }
 
 /// Whether a server expects a request with this response to be sent again.

@@ -1,7 +1,7 @@
-//! The client for all outgoing HTTP/1.1 requests of the server and the command line. It follows no redirect.
+//! All outgoing HTTP/1.1 requests of the server and the command line: reqwest, with our TLS settings and bounds.
 //!
 //! - `client`: sends a `request` to its `target`, and returns the `response` or an `error`;
-//! - `route`: connects directly or through a `proxy`; `lookup`: resolves host names;
+//! - `route`: chooses the proxy; `lookup`: resolves host names;
 //! - `backoff`: the pauses between attempts, here and in the server's other retry loops.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
@@ -10,7 +10,6 @@ mod backoff;
 mod client;
 mod error;
 mod lookup;
-mod proxy;
 mod request;
 mod response;
 mod route;
@@ -22,8 +21,7 @@ pub use self::backoff::Backoff;
 pub use self::client::Client;
 pub use self::error::{Error, is_transient};
 pub use self::lookup::{connect, resolve};
-pub use self::proxy::Proxy;
 pub use self::request::Request;
 pub use self::response::{Body, Response};
-pub use self::route::Route;
+pub use self::route::{Proxy, Route};
 pub use self::target::{Target, basic};

@@ -11,6 +11,7 @@ use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context, anyhow};
 use parking_lot::Mutex;
+use reqwest_tls::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, watch};
 
@@ -38,6 +39,19 @@ pub async fn resolve(address: &str) -> anyhow::Result<Vec<SocketAddr>> {
 /// Connects to `host:port`, without a proxy or a timeout.
 pub async fn connect(address: &str) -> anyhow::Result<TcpStream> {
     Ok(quorate_tls::tcp::connect(resolve(address).await?, None).await?)
+}
+
+/// Gives reqwest these lookups.
+pub(crate) struct Resolver {
+    /// The host whose addresses every name gets.
+    pub(crate) dialled: Option<String>,
+}
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let address = format!("{}:0", self.dialled.as_deref().unwrap_or(name.as_str()));
+        Box::pin(async move { Ok(Box::new(resolve(&address).await?.into_iter()) as Addrs) })
+    }
 }
 
 struct Lookups {

@@ -5,7 +5,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use http_body_util::Full;
 use url::{Position, Url, form_urlencoded};
 
 use crate::{Error, Response, Target, basic};
@@ -42,7 +41,7 @@ impl Request {
         )
     }
 
-    /// `path` includes the query, and is sent as it is.
+    /// `path` includes the query.
     pub fn to(method: Method, target: &Target, path: &str) -> Self {
         Self::with(method, Ok(target.clone()), path)
     }
@@ -163,30 +162,28 @@ impl Request {
     }
 
     pub(crate) fn target(&self) -> Result<&Target, Error> {
-        self.target
-            .as_ref()
-            .map_err(|why| Error::Permanent((*why).to_owned()))
+        self.target.as_ref().map_err(Error::permanent)
     }
 
-    /// A proxy that forwards the request needs the absolute URL.
-    pub(crate) fn message(&self, is_absolute: bool) -> Result<http::Request<Full<Bytes>>, Error> {
-        let authority = &self.target()?.authority;
-        let mut message = http::Request::builder()
-            .method(&self.method)
-            .uri(if is_absolute {
-                format!("http://{authority}{}", self.path)
-            } else {
-                self.path.clone()
-            })
-            .header(HOST, authority)
-            .header(USER_AGENT, concat!("quorate/", env!("CARGO_PKG_VERSION")));
+    pub(crate) fn message(&self, mut url: Url) -> Result<reqwest_tls::Request, Error> {
+        let (path, query) = match self.path.split_once('?') {
+            Some((path, query)) => (path, Some(query)),
+            None => (&*self.path, None),
+        };
+        url.set_path(path);
+        url.set_query(query);
+        let mut message = reqwest_tls::Request::new(self.method.clone(), url);
+        *message.body_mut() = Some(self.body.clone().into());
+        let headers = message.headers_mut();
+        let host = HeaderValue::from_str(&self.target()?.authority);
+        headers.insert(HOST, host.map_err(Error::permanent)?);
+        let agent = concat!("quorate/", env!("CARGO_PKG_VERSION"));
+        headers.insert(USER_AGENT, HeaderValue::from_static(agent));
         // Google's servers require it of an empty body too.
         if matches!(self.method, Method::POST | Method::PUT) {
-            message = message.header(CONTENT_LENGTH, self.body.len());
+            headers.insert(CONTENT_LENGTH, self.body.len().into());
         }
-        let message = message.body(Full::new(self.body.clone()));
-        let mut message = message.map_err(|error| Error::Permanent(error.to_string()))?;
-        message.headers_mut().extend(self.headers.clone());
+        headers.extend(self.headers.clone());
         Ok(message)
     }
 }

@@ -1,17 +1,13 @@
 //! A response, whole or as a stream.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt as _;
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, StatusCode};
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
 
-use crate::client::Pool;
-use crate::error::{Error, within};
-use crate::route::Connection;
+use crate::error::{Error, cause, within};
 
 pub struct Response<B = Bytes> {
     pub status: StatusCode,
@@ -21,11 +17,8 @@ pub struct Response<B = Bytes> {
 
 /// A body that is still arriving. Dropping it closes the connection.
 pub struct Body {
-    pub(crate) incoming: Incoming,
+    pub(crate) incoming: reqwest_tls::Response,
     pub(crate) timeout: Duration,
-    /// `None` once it is back in the pool.
-    pub(crate) connection: Option<Connection>,
-    pub(crate) pool: Option<Arc<Pool>>,
 }
 
 impl<B> Response<B> {
@@ -83,14 +76,11 @@ impl Response<Body> {
 impl Body {
     /// `None` at the end. Each chunk has the request's timeout.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
-        let next = async { self.incoming.frame().await.transpose().map_err(Error::of) };
-        let frame = within(self.timeout, next).await?;
-        if frame.is_none()
-            && let Some(pool) = &self.pool
-            && let Some(connection) = self.connection.take()
-        {
-            pool.keep(connection);
-        }
-        Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
+        let next = self.incoming.chunk();
+        within(
+            self.timeout,
+            next.map_err(|error| Error::Connection(cause(error))),
+        )
+        .await
     }
 }

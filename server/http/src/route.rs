@@ -1,134 +1,93 @@
-//! Opens a connection, directly or through a proxy.
-//!
-//! The environment's proxy may be meant for other traffic, so it is never the only way. HTTPS tries it first. Plain HTTP tries
-//! it second, because the proxy would read the request, and its own error pages look like the server's.
+//! Chooses the proxy for a server.
 
-use std::time::Duration;
+use std::net::IpAddr;
+use std::{env, fmt};
 
-use anyhow::Context as _;
-use bytes::Bytes;
-use futures::future::{BoxFuture, Either, select};
-use http_body_util::Full;
-use hyper::client::conn::http1::{SendRequest, handshake};
-use hyper_util::rt::TokioIo;
-use quorate_tls::{Connector, Stream};
-use tokio_util::task::AbortOnDropHandle;
+use http::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
+use quorate_types::input;
+use url::{Position, Url};
 
-use crate::error::within;
-use crate::proxy::Relay;
-use crate::{Error, Proxy, Target};
-
-/// How long the first way may take before the second is tried beside it.
-const HEAD_START: Duration = Duration::from_secs(1);
-/// How long the second way may take after the first has failed, so that the first one's error is not lost in a timeout.
-const FALLBACK_TIMEOUT: Duration = Duration::from_secs(8);
+use crate::{Error, Target};
 
 #[derive(Clone)]
 pub enum Route {
     Direct,
-    /// The proxy is chosen by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+    /// The proxy is chosen by `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. Loopback has none.
     Environment,
-    Through(Box<Proxy>),
+    Through(Proxy),
 }
 
-pub(crate) struct Connection {
-    pub(crate) requests: SendRequest<Full<Bytes>>,
-    pub(crate) target: Target,
-    pub(crate) proxy: Option<Box<Proxy>>,
-    _driver: AbortOnDropHandle<hyper::Result<()>>,
-    _relay: Option<Relay>,
-}
-
-type Connecting<'a> = BoxFuture<'a, Result<Connection, Error>>;
+/// An HTTP, HTTPS or SOCKS 5 proxy.
+#[derive(Clone)]
+pub struct Proxy(pub(crate) Url);
 
 impl Route {
-    pub(crate) async fn connect(
-        &self,
-        target: &Target,
-        tls: &Connector,
-        timeout: Duration,
-    ) -> Result<Connection, Error> {
-        let start = |proxy| -> Connecting<'_> {
-            Box::pin(within(timeout, async move {
-                open(target, tls, proxy).await.map_err(Error::of)
-            }))
+    pub(crate) fn proxy(&self, target: &Target) -> Result<Option<Proxy>, Error> {
+        let name = match self {
+            Self::Through(proxy) => return Ok(Some(proxy.clone())),
+            Self::Environment if !is_exempt(target) => format!("{}_proxy", target.scheme()),
+            _ => return Ok(None),
         };
-        let proxy = match self {
-            Self::Direct => None,
-            Self::Environment => match Proxy::from_environment(target).transpose() {
-                Ok(proxy) => proxy.map(Box::new),
-                Err(why) => {
-                    return start(None).await.map_err(|error| {
-                        Error::Connection(format!("{why}; and directly: {error}"))
-                    });
-                }
-            },
-            Self::Through(proxy) => Some(proxy.clone()),
+        let invalid = || {
+            Error::Permanent(format!(
+                "{} is not a URL with the scheme http, https or socks5; correct or unset it",
+                name.to_uppercase()
+            ))
         };
-        let Some(proxy) = proxy else {
-            return start(None).await;
-        };
-        let (name, is_optional) = (format!("through the proxy {proxy}"), proxy.is_optional);
-        let proxied = start(Some(proxy));
-        if !is_optional {
-            return proxied
-                .await
-                .map_err(|error| Error::Connection(format!("{name}: {error}")));
-        }
-        let raced = match target.is_tls {
-            true => race(proxied, start(None)).await,
-            false => race(start(None), proxied)
-                .await
-                .map_err(|(direct, proxied)| (proxied, direct)),
-        };
-        raced.map_err(|(proxied, direct)| {
-            Error::Connection(format!("{name}: {proxied}; and directly: {direct}"))
-        })
+        let proxy = variable(&name).map(|text| Proxy::parse(&text).ok_or_else(invalid));
+        proxy.transpose()
     }
 }
 
-/// The first connection that opens, or both errors.
-async fn race(
-    mut first: Connecting<'_>,
-    second: Connecting<'_>,
-) -> Result<Connection, (Error, Error)> {
-    let ended = match tokio::time::timeout(HEAD_START, &mut first).await {
-        Ok(opened) => Either::Left((opened, second)),
-        Err(_) => select(first, second).await,
-    };
-    match ended {
-        Either::Left((Ok(connection), _)) | Either::Right((Ok(connection), _)) => Ok(connection),
-        Either::Left((Err(first), second)) => within(FALLBACK_TIMEOUT, second)
-            .await
-            .map_err(|second| (first, second)),
-        Either::Right((Err(second), first)) => first.await.map_err(|first| (first, second)),
+fn variable(name: &str) -> Option<String> {
+    let values = [name.to_uppercase(), name.to_owned()].map(env::var);
+    let mut values = values.into_iter().flatten();
+    values.find(|value| !value.trim().is_empty())
+}
+
+/// Follows Go's rules. The matcher alone proxies loopback, knows no ports or `*.example.com`, and applies `*` to no address.
+fn is_exempt(target: &Target) -> bool {
+    let (host, port) = target.host_and_port();
+    let (list, port) = (variable("no_proxy").unwrap_or_default(), format!(":{port}"));
+    let entries = list.split(',').map(|entry| match entry.trim() {
+        "*" => host,
+        entry => entry.strip_suffix(&port).unwrap_or(entry),
+    });
+    let entries = Vec::from_iter(entries.map(|entry| entry.trim_matches(['*', '[', ']'])));
+    let matcher = Matcher::builder().all("any").no(entries.join(",")).build();
+    let uri = format!("http://{}", target.address).parse();
+    host == "localhost"
+        || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        || uri.is_ok_and(|uri| matcher.intercept(&uri).is_none())
+}
+
+impl Proxy {
+    /// `None` unless it is `[SCHEME://][USER:PASSWORD@]HOST[:PORT]` with the scheme http, https or socks5.
+    pub fn parse(text: &str) -> Option<Self> {
+        let text = input::trim(text);
+        let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
+        let scheme = match &*scheme.to_ascii_lowercase() {
+            "http" => "http",
+            "https" => "https",
+            // As in Go, the proxy resolves the server's name.
+            "socks5" | "socks5h" => "socks5h",
+            _ => return None,
+        };
+        // All before the last `@` is the login, so that no part of an unescaped password passes for the host.
+        let (login, host) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let mut url = Url::parse(&format!("{scheme}://{host}")).ok()?;
+        url.set_username(user).ok()?;
+        url.set_password(Some(password)).ok()?;
+        // reqwest would silently do without a proxy that is no `Uri`.
+        url.as_str().parse::<Uri>().is_ok().then_some(Self(url))
     }
 }
 
-async fn open(
-    target: &Target,
-    tls: &Connector,
-    proxy: Option<Box<Proxy>>,
-) -> anyhow::Result<Connection> {
-    let (socket, relay) = match &proxy {
-        Some(proxy) => Box::pin(proxy.connect(target, tls)).await?,
-        None => (
-            crate::connect(&target.address)
-                .await
-                .context("cannot connect")?,
-            None,
-        ),
-    };
-    let stream = match target.is_tls {
-        true => tls.connect(target.host_and_port().0, socket).await?,
-        false => Stream::from(socket),
-    };
-    let (requests, driver) = handshake(TokioIo::new(stream)).await?;
-    Ok(Connection {
-        requests,
-        target: target.clone(),
-        proxy,
-        _driver: AbortOnDropHandle::new(tokio::spawn(driver)),
-        _relay: relay,
-    })
+/// Shows the proxy without its user and password.
+impl fmt::Display for Proxy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0[Position::BeforeHost..Position::AfterPort])
+    }
 }

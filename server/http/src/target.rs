@@ -3,10 +3,12 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::percent_decode_str;
-use url::{Position, Url};
+use url::{Host, Position, Url};
+
+use crate::Error;
 
 /// The server that an `http://` or `https://` URL names.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Target {
     /// `HOST:PORT`.
     pub address: String,
@@ -33,6 +35,19 @@ impl Target {
             is_tls: url.scheme() == "https",
             login: (!user.is_empty()).then(|| (decoded(user), decoded(password))),
         })
+    }
+
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.is_tls { "https" } else { "http" }
+    }
+
+    /// The URL of `address`.
+    pub(crate) fn origin(&self) -> Result<Url, Error> {
+        let (host, port) = self.address.rsplit_once(':').unwrap_or_default();
+        // The host is parsed alone, so that none of it passes for a login or a path.
+        let url = Host::parse(host)
+            .and_then(|host| Url::parse(&format!("{}://{host}:{port}", self.scheme())));
+        url.map_err(|error| Error::Permanent(format!("cannot connect: {error}")))
     }
 
     /// An IPv6 address loses its brackets.

@@ -73,13 +73,13 @@ async fn a_response_is_bounded_in_size_and_time() {
 }
 
 #[tokio::test]
-async fn a_connection_is_reused_until_the_server_closes_it() {
+async fn a_connection_is_reused_until_its_server_is_busy() {
     let (client, request) = (
         client().with_keep_alive(),
-        scripted(&[&[OK, OK], &[OK]]).await,
+        scripted(&[&[OK, OK, BUSY], &[OK]]).await,
     );
-    for _ in 0..3 {
-        assert_eq!(client.send(&request).await.unwrap().body, "ok");
+    for status in [200, 200, 503, 200] {
+        assert_eq!(client.send(&request).await.unwrap().status, status);
     }
 }
 
@@ -106,17 +106,42 @@ fn a_text_that_repeats_a_secret_is_not_quoted() {
     );
 }
 
+#[tokio::test]
+async fn a_redirect_is_not_followed() {
+    const MOVED: &str = "302 Found\r\nLocation: /\r\nContent-Length: 0\r\n\r\n";
+    assert_eq!(
+        outcome(scripted(&[&[MOVED], &[OK]]).await).await,
+        "302 Found"
+    );
+}
+
+#[tokio::test]
+async fn an_error_has_its_cause_and_no_path() {
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}/token", closed.local_addr().unwrap());
+    let said = outcome(Request::new(Method::GET, &url.parse().unwrap())).await;
+    assert!(
+        said.starts_with("cannot connect: Connection refused"),
+        "{said}"
+    );
+    assert!(!said.contains("token"), "{said}");
+}
+
 #[test]
 fn a_proxys_password_need_not_be_escaped() {
     for (text, password) in [
-        ("http://CORP\\bob:P@ss#1/^:@proxy:8 \n", "P@ss#1/^:"),
-        ("'CORP%5Cbob:p%40ss@proxy:8/'", "p@ss"),
+        (
+            "http://CORP\\bob:P@ss#1/^:@proxy:8 \n",
+            "P%40ss%231%2F%5E%3A",
+        ),
+        ("'CORP%5Cbob:p%40ss@proxy:8/'", "p%40ss"),
     ] {
         let proxy = Proxy::parse(text).unwrap();
-        assert_eq!(proxy.to_string(), "http://proxy:8/");
+        assert_eq!(proxy.to_string(), "proxy:8");
         assert_eq!(
-            *proxy.login().unwrap(),
-            basic(&("CORP\\bob".into(), password.into()))
+            proxy.0.as_str(),
+            format!("http://CORP%5Cbob:{password}@proxy:8/")
         );
     }
 }

@@ -104,10 +104,10 @@ fn api_server(files: &[File], context: Option<&str>) -> Result<ApiServer, String
     let url = server_url(cluster.text("server").unwrap_or_default())?;
     // The error does not quote the URL, which may have a password.
     let route = match cluster.text("proxy-url") {
-        Some(proxy) => Route::Through(Box::new(
+        Some(proxy) => Route::Through(
             Proxy::parse(proxy)
                 .ok_or("proxy-url must be a URL with the scheme http, https or socks5")?,
-        )),
+        ),
         None => Route::Environment,
     };
     // As kubectl does, send no user's credentials in clear text.

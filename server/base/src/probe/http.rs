@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use http::header::{ACCEPT, CONTENT_LENGTH, LOCATION, TRANSFER_ENCODING, UPGRADE, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
-use quorate_http::{Client, Request, Route, Target};
+use quorate_http::{Client, Error, Request, Route, Target};
 use quorate_proto::v1::CheckRequest;
 use quorate_tls::Connector;
 use url::{Position, Url};
@@ -44,6 +44,7 @@ pub(super) async fn probe(
     mut tls: Option<Connector>,
     check: Option<&CheckRequest>,
     own: &Connector,
+    timeout: Duration,
 ) -> anyhow::Result<()> {
     let plain = CheckRequest::default();
     let request = check.unwrap_or(&plain);
@@ -68,13 +69,15 @@ pub(super) async fn probe(
             is_tls: hop.is_tls,
             login: None,
         };
-        // The probe's timeout covers all hops.
         let sent = Request::to(method.clone(), &target, &hop.path)
             .headers(headers.clone())
             .body(body.clone())
-            .timeout(Duration::MAX);
+            .timeout(timeout);
         let client = Client::new(tls.as_ref().unwrap_or(own).clone(), Route::Direct);
-        let response = client.stream(&sent).await?;
+        let response = match client.stream(&sent).await {
+            Err(Error::Timeout(_)) => bail!(super::TIMED_OUT),
+            response => response?,
+        };
         let status = response.status;
         if !status.is_redirection() {
             return match status {

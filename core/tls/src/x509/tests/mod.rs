@@ -2,11 +2,12 @@
 
 mod pki;
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use self::pki::{Case, Edit, PAST, TRUE, name, seq};
+use crate::connector::Trust;
 use crate::verifier::Verifier;
 use crate::{Certificate, Roots, legacy, provider};
 
@@ -48,7 +49,7 @@ fn webpki_accepts_harmless_oddities() {
         |c| c.root().extensions.clear(),
         |c| c.root().is_version_1 = true,
         |c| c.root().set(99, true, &[]),
-        |c| c.root().set(37, false, &seq(&[&[6, 1, 42]])),
+        |c| c.root().set(37, false, &seq(&[&[6, 4, 0x55, 29, 37, 0]])),
     ];
     for (index, edit) in edits.into_iter().enumerate() {
         assert_eq!(Case::new(1).with(edit).verdict(), Ok(None), "{index}");
@@ -73,6 +74,9 @@ fn an_odd_leaf_keeps_its_user_its_hosts_and_its_serial_for_revocation() {
 fn unsafe_chains_that_webpki_allows_are_rejected() {
     let rejected = |why, edit: Edit| Case::new(1).with(edit).assert_rejected(why);
     rejected("'2', which expired", |c| c.root().not_after = PAST);
+    rejected("'2', which lacks the extended key usage", |c| {
+        c.root().set(37, false, &seq(&[&[6, 1, 42]]))
+    });
     rejected("pathlen", |c| {
         c.root().set(19, true, &seq(&[TRUE, &[2, 1, 0]]))
     });
@@ -182,10 +186,11 @@ async fn shakes_hands(case: &Case, signer: usize) -> bool {
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(identity));
     let verifier = Verifier {
-        roots: Some(Arc::new(Roots::new([case.trusted()]))),
+        trust: Trust::Fixed(Arc::new(Roots::new([case.trusted()]))),
+        server_name: None,
         uri_prefix: None,
         check: None,
-        verified: OnceLock::new(),
+        legacy: None.into(),
     };
     let client = rustls::ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
