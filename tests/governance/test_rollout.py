@@ -10,7 +10,7 @@ import pytest
 import quorate
 from canary import FAST, Service, apply, cli, leader_of, shown
 from python_support import Site
-from servers import QUORATE, run, until
+from servers import until
 from webhook import Webhook
 
 ROLLED_BACK, PAUSED, TIMED_OUT, NOT_FOUND = 11, 12, 8, 6
@@ -288,13 +288,3 @@ def test_a_canary_with_an_ejected_instance_is_rolled_back_although_stable_fails_
         return status["state"] == "rolled_back" and status["reason"]
 
     assert "127.0.0.1:2 was ejected" in until("it is rolled back", call_and_look)
-
-
-def test_a_promoted_standby_can_abort_a_split_that_it_copied_without_its_rollout(servers):
-    primary, standby = servers.start("serve"), servers.start("serve", "--max-cluster-version", 4)
-    with Service([primary], "shop") as service:
-        apply(primary, service.document())
-        service.rollout("start")
-    run(QUORATE, "mirror", "--from", primary.client, "--to", standby.client, "--once")
-    cli(standby, "standby", "promote")
-    assert shown(standby, "rollout", "abort", "shop")["percent"] == 0

@@ -89,13 +89,26 @@ def test_a_cluster_with_only_a_gateway_is_not_made_a_standby(servers):
     assert len(shown(other, "gateway", "list")) == 1
 
 
-def test_below_cluster_version_5_the_mirror_says_what_it_leaves_out(servers):
-    primary, standby = servers.start("serve"), servers.start("serve", "--max-cluster-version", 4)
-    gateway(primary, "edge")
-    cli(primary, "persistent", "add", "db", "192.0.2.2:5432", "--id", "i")
-    assert differences(primary, standby) == {("instance", "default/db/i", "missing")}
-    for flag in ("--once", "--verify"):
-        assert "gateways, rollouts, silences" in mirror(primary, standby, flag).stderr
+def test_the_source_needs_the_role_root(servers, tmp_path):
+    primary, standby = servers.start("serve"), servers.start("serve")
+    (password := tmp_path / "password").write_text("secret")
+    for line in "user add root:secret", "user add ann:secret", "user grant-role root root", "role add all":
+        primary.etcdctl(*line.split())
+    primary.etcdctl("role", "grant-permission", "all", "--prefix", "read", "")
+    primary.etcdctl("user", "grant-role", "ann", "all")
+    primary.etcdctl("auth", "enable")
+    for flag in "--once", "--verify":
+        done = mirror(primary, standby, flag, "--from-user", "ann", "--from-password-file", password, check=False)
+        assert (done.returncode != 0, "the user needs the role root" in done.stderr) == (True, True), done.stderr
+
+
+def test_verify_lists_the_policies_that_etcd_cannot_hold(servers):
+    primary, etcd = servers.start("serve"), servers.start("etcd")
+    apply(primary, timeout_policy("shop", 1))
+    mirror(primary, etcd, "--once")
+    assert differences(primary, etcd) == {("policy", "default/shop", "missing")}
+    cli(primary, "policy", "delete", "shop")
+    assert differences(primary, etcd) == set()
 
 
 def test_verify_outlasts_a_stalled_mirror_and_a_document_that_keeps_changing(servers):

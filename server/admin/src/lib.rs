@@ -205,7 +205,6 @@ unary! {
         standby_forget(v1::ForgetStandbyRequest) -> v1::StandbyStatusResponse;
         mirror_catalog(v1::MirrorCatalogRequest) -> v1::MirrorCatalogResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
-        mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;
     }
     gateway::gateways_client::GatewaysClient {
         apply_gateway(gateway::ApplyGatewayRequest) -> gateway::ApplyGatewayResponse;

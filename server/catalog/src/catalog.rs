@@ -89,27 +89,6 @@ pub fn decide(
     audited(catalog, amendment, action, signature)
 }
 
-/// A mirror's changes of overrides and persistent instances. They keep their signatures, and their audit records stay
-/// in the source.
-///
-/// # Errors
-/// `InvalidArgument`; `ResourceExhausted`.
-pub fn mirror(
-    catalog: &Catalog,
-    request: &v1::MirrorRegistryRequest,
-    max_instances: usize,
-) -> Result<Amendment, Error> {
-    let mut amendment = unchanged(catalog);
-    overrides::mirror(catalog, request, &mut amendment)?;
-    instances::mirror(catalog, request, max_instances, &mut amendment)?;
-    Ok(amendment)
-}
-
-/// Whether there is an override, a persistent instance or a policy.
-pub fn has_registry_data(catalog: &Catalog) -> bool {
-    catalog.usage(OVERRIDES).0 + catalog.usage(INSTANCES).0 > 0 || super::policies::has_any(catalog)
-}
-
 /// Whether a mirror would delete a document. What deleted policies leave behind does not count.
 pub fn has_mirrored_data(catalog: &Catalog) -> bool {
     let mut kinds =

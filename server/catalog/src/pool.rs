@@ -52,11 +52,6 @@ impl Pool {
         self.admits(catalog, amendment, held, false)
     }
 
-    /// Admits a mirror's amendment as root's, since a standby must hold all that its source can.
-    pub(crate) fn check_copy(&self, catalog: &Catalog, amendment: &Amendment) -> Result<(), Full> {
-        self.admits(catalog, amendment, (0, 0), true)
-    }
-
     /// `held` is a count and a size.
     fn admits(
         &self,

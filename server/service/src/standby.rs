@@ -6,16 +6,13 @@ use quorate_proto::v1::standby_change::Change;
 use quorate_server_base::authority::{now, records};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error, refused};
-use quorate_server_base::version;
-use quorate_server_catalog::{catalog, handover, installation, policies, staging};
+use quorate_server_catalog::{catalog, handover, installation, staging};
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks;
-use quorate_store::{Catalog, EtcdError, MIRRORED_DOCUMENTS_VERSION};
+use quorate_store::{Catalog, EtcdError};
 
 use super::{Caller, Service, certificates};
 
-/// How often a change of the registry is tried while other changes of the catalog come first.
-const ATTEMPTS: usize = 32;
 /// The size at which a page of documents ends.
 const PAGE_BYTES: usize = 4 << 20;
 
@@ -61,25 +58,15 @@ impl Service {
         caller: &Caller,
         request: v1::MirrorAttachRequest,
     ) -> Result<v1::StandbyStatusResponse, ServiceError> {
-        let (member, identity) = self.admit_root(caller).await?;
+        let (member, _) = self.admit_root(caller).await?;
         let catalog = member.catalog();
         // The store checks the keys and leases.
-        let copies_all = member.options().cluster_version.get() >= MIRRORED_DOCUMENTS_VERSION;
-        let would_lose_data = catalog::has_registry_data(&catalog)
-            || (copies_all && catalog::has_mirrored_data(&catalog));
-        if !catalog.is_standby() && would_lose_data {
+        if !catalog.is_standby() && catalog::has_mirrored_data(&catalog) {
             return Err(refused(EtcdError::NotStandby));
         }
         let action = format!("attach a mirror of cluster {:x}", request.source_cluster_id);
-        let rules = quorate_protocol_rules::Rules::from_wire(
-            request.has_current_protocol_rules,
-            request.has_exact_protocol_rules,
-        );
-        let status = self
-            .change_standby(caller, Change::Attach(request), action, None)
-            .await?;
-        Box::pin(member.adopt_protocol_rules(identity.actor(), rules)).await?;
-        Ok(status)
+        self.change_standby(caller, Change::Attach(request), action, None)
+            .await
     }
 
     pub async fn mirror_write(
@@ -91,35 +78,6 @@ impl Service {
         let change = Change::Write(request);
         member.change_standby(identity.actor(), change).await?;
         Ok(v1::MirrorWriteResponse {})
-    }
-
-    pub async fn mirror_registry(
-        &self,
-        caller: &Caller,
-        request: v1::MirrorRegistryRequest,
-    ) -> Result<v1::MirrorWriteResponse, ServiceError> {
-        let (member, identity) = self.admit_root(caller).await?;
-        super::policies::require_version(member, request.put_policies.iter()).await?;
-        if (request.put_instances.iter()).any(quorate_server_base::probe::checks::are_in) {
-            let needed = quorate_server_base::version::CONSUL_CHECKS;
-            member.require_version(needed, "Consul checks").await?;
-        }
-        let max_instances = member.options().limits.persistent_instances;
-        let cluster_version = member.options().cluster_version.get();
-        for _ in 0..ATTEMPTS {
-            // The amendment is for this version of the catalog, so it fails after a promotion.
-            let catalog = member.catalog();
-            catalog.check_mirror(request.mirror).map_err(refused)?;
-            let amendment =
-                catalog::mirror(&catalog, &request, max_instances).and_then(|amendment| {
-                    policies::mirror(&catalog, &request, amendment, cluster_version)
-                });
-            let (by, amendment) = (identity.actor(), amendment.map_err(from_error)?);
-            if member.amend_for(by, Vec::new(), amendment).await? {
-                return Ok(v1::MirrorWriteResponse {});
-            }
-        }
-        Err(refused(EtcdError::StandbyMoved))
     }
 
     pub async fn mirror_range(
@@ -141,9 +99,6 @@ impl Service {
         request: v1::MirrorCatalogRequest,
     ) -> Result<v1::MirrorCatalogResponse, ServiceError> {
         let (member, _) = self.admit_root(caller).await?;
-        member
-            .require_version(MIRRORED_DOCUMENTS_VERSION, "copies of the catalog")
-            .await?;
         member.require_quorum().await?;
         let catalog = member.catalog();
         let read = move || Ok(catalog.mirrored(request.since, &request.after, PAGE_BYTES));
@@ -158,9 +113,6 @@ impl Service {
         standby: v1::StandbyCluster,
     ) -> Result<v1::Handover, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
-        member
-            .require_version(version::INSTALLATION, "handovers")
-            .await?;
         member.require_quorum().await?;
         Box::pin(tasks::installation::update(member)).await?;
         if installation::announce(&member.catalog(), &standby)?.is_some() {
@@ -185,9 +137,6 @@ impl Service {
         request: v1::MirrorHandoverRequest,
     ) -> Result<v1::MirrorWriteResponse, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
-        member
-            .require_version(version::INSTALLATION, "handovers")
-            .await?;
         let mut turn = member.catalog_turn(None).await;
         loop {
             let catalog = member.catalog();
@@ -237,8 +186,6 @@ impl Service {
 /// The standby status, including the fields that the SDKs' frequent requests do not need.
 fn full_status(member: &Member) -> v1::StandbyStatusResponse {
     let (catalog, options) = (member.catalog(), member.options());
-    let can_take_over =
-        options.cluster_version.get() >= version::INSTALLATION && !staging::is_copy(&catalog);
     let urls = member
         .node()
         .members()
@@ -246,10 +193,10 @@ fn full_status(member: &Member) -> v1::StandbyStatusResponse {
         .flat_map(|one| one.client_urls);
     let signer = records::authority(&catalog).and_then(|ca| ca.signer_fields().ok());
     v1::StandbyStatusResponse {
-        has_current_protocol_rules: member.protocol_rules().to_wire().0,
-        has_exact_protocol_rules: member.protocol_rules().to_wire().1,
+        has_current_protocol_rules: true,
+        has_exact_protocol_rules: true,
         standbys: installation::standbys(&catalog),
-        announcement: can_take_over.then(|| v1::StandbyCluster {
+        announcement: (!staging::is_copy(&catalog)).then(|| v1::StandbyCluster {
             cluster_id: options.cluster_id,
             addresses: installation::usable_addresses(urls.collect()),
             ca_pin: signer.map(|fields| fields.pin).unwrap_or_default(),

@@ -10,8 +10,7 @@ use quorate_proto::etcdserverpb::{
     ResponseHeader,
 };
 use quorate_proto::v1::{
-    DecisionsRequest, DecisionsResponse, ListPoliciesRequest, MirrorCatalogRequest,
-    MirrorCatalogResponse, MirroredLease, PolicyRevision, StandbyStatusRequest,
+    MirrorCatalogRequest, MirrorCatalogResponse, MirroredLease, StandbyStatusRequest,
     StandbyStatusResponse,
 };
 use quorate_server_admin::Admin;
@@ -32,7 +31,7 @@ pub(super) struct Cluster {
     pub(super) channel: Admin,
     timeout: Duration,
     /// Whether keys are read with the call that also works during a copy.
-    is_standby: bool,
+    pub(super) is_standby: bool,
 }
 
 impl Cluster {
@@ -89,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// `None` for etcd, and for a release of Quorate that cannot be a standby.
+    /// `None` for etcd.
     pub(super) async fn standby_status(&self) -> Result<Option<StandbyStatusResponse>, Stop> {
         let request = requiring_leader(StandbyStatusRequest::default());
         self.call_if_known(self.channel.standby_status(request))
@@ -131,25 +130,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// A page of the mirrored documents; `None` for etcd, below cluster version 5, and without the role root.
+    /// A page of the mirrored documents; `None` for etcd.
     pub(super) async fn catalog(
         &self,
         request: MirrorCatalogRequest,
     ) -> Result<Option<MirrorCatalogResponse>, Stop> {
-        use ErrorCode::{FailedPrecondition, PermissionDenied, Unimplemented};
         let call = self.channel.mirror_catalog(requiring_leader(request));
-        match self.try_call(call).await {
-            Ok(page) => self.check_id(page.header).map(|()| Some(page)),
-            Err(status)
-                if matches!(
-                    status.code(),
-                    Unimplemented | FailedPrecondition | PermissionDenied
-                ) =>
-            {
-                Ok(None)
-            }
-            Err(status) => Err(Stop::of(self.name, &status)),
-        }
+        let page = self.call_if_known(call).await?;
+        page.map(|page| self.check_id(page.header).map(|()| page))
+            .transpose()
     }
 
     pub(super) async fn revision(&self) -> Result<i64, Stop> {
@@ -208,43 +197,6 @@ impl Cluster {
         };
         let calls = stream::iter(ids).map(ttl);
         calls.buffered(CONCURRENT_CALLS).try_collect().await
-    }
-
-    /// The overrides and persistent instances; `None` for etcd.
-    pub(super) async fn registry(&self) -> Result<Option<DecisionsResponse>, Stop> {
-        // The server responds from its local state.
-        self.revision().await?;
-        let call = self.channel.decisions(DecisionsRequest {});
-        let registry = self.call_if_known(call).await?;
-        if registry.as_ref().is_some_and(|registry| registry.filtered) {
-            return Err(Stop::refused(format!(
-                "the user of the {} may not discover all services; grant it the role root",
-                self.name
-            )));
-        }
-        Ok(registry)
-    }
-
-    /// The current revisions of all policies, deletions included; none for a server without policies.
-    pub(super) async fn policies(&self, contents: bool) -> Result<Vec<PolicyRevision>, Stop> {
-        let mut all: Vec<PolicyRevision> = Vec::new();
-        loop {
-            let request = ListPoliciesRequest {
-                namespace: "*".to_owned(),
-                limit: u32::MAX,
-                after: all.last().and_then(|last| last.service.clone()),
-                contents,
-                deleted: true,
-            };
-            let page = self
-                .call_if_known(self.channel.list_policies(request))
-                .await?;
-            let page = page.unwrap_or_default();
-            all.extend(page.policies);
-            if !page.more {
-                return Ok(all);
-            }
-        }
     }
 
     /// `false` also if the server does not say.

@@ -13,14 +13,11 @@ use quorate_store::MAX_MIRROR_BATCH_BYTES;
 use super::cluster::Cluster;
 use super::stop::Stop;
 
-/// The warning for two Quorate clusters that [`Catalogs::refresh`] cannot read.
-pub(super) const LEFT_OUT: &str = "gateways, rollouts, silences and the history of policies are neither mirrored nor \
-     compared: that needs cluster version 5 and the role root on both sides";
 /// How often a read of several pages is repeated for the changes that were made during it.
 const MAX_PASSES: usize = 8;
 
 /// The contents by name.
-pub(super) type Documents = BTreeMap<String, Vec<u8>>;
+type Documents = BTreeMap<String, Vec<u8>>;
 
 /// One side's documents, as of one version of its catalog.
 #[derive(Default)]
@@ -30,7 +27,7 @@ struct Replica {
 }
 
 impl Replica {
-    /// `false` if the cluster does not serve its documents.
+    /// `false` for etcd, which has no documents.
     async fn refresh(&mut self, cluster: &Cluster) -> Result<bool, Stop> {
         for _ in 0..MAX_PASSES {
             let (mut after, mut first) = (String::new(), None);
@@ -96,13 +93,17 @@ pub(super) struct Catalogs {
 }
 
 impl Catalogs {
-    /// Reads what has changed on both sides. `false` if one is etcd, or is below cluster version 5.
+    /// Reads what has changed on both sides. `false` if the source is etcd.
     pub(super) async fn refresh(
         &mut self,
         source: &Cluster,
         destination: &Cluster,
     ) -> Result<bool, Stop> {
-        Ok(self.source.refresh(source).await? && self.destination.refresh(destination).await?)
+        let is_quorate = self.source.refresh(source).await?;
+        if is_quorate {
+            self.destination.refresh(destination).await?;
+        }
+        Ok(is_quorate)
     }
 
     /// The documents of the source, and those of the destination without the records that a standby adds.

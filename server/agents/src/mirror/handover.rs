@@ -3,7 +3,7 @@
 use quorate::ErrorCode;
 use quorate_proto::v1::{ForgetStandbyRequest, MirrorHandoverRequest};
 use quorate_server_base::failure::warn;
-use quorate_server_base::service_error::{Kind, ServiceError};
+use quorate_server_base::service_error::ServiceError;
 use quorate_store::EtcdError;
 
 use super::Mirror;
@@ -22,10 +22,6 @@ pub(super) async fn carry(
         .and_then(|it| it.announcement)
     else {
         return Ok(());
-    };
-    // An older release, or a lower cluster version.
-    let is_unsupported = |error: &ServiceError| {
-        error.code() == ErrorCode::Unimplemented || error.kind() == Kind::ClusterVersion
     };
     let store = |handover| {
         let request = MirrorHandoverRequest {
@@ -67,7 +63,7 @@ pub(super) async fn carry(
         }
         Ok::<_, ServiceError>(())
     };
-    let Some(error) = carried.await.err().filter(|error| !is_unsupported(error)) else {
+    let Err(error) = carried.await else {
         mirror.handover_warning.take();
         return Ok(());
     };

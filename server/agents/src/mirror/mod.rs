@@ -4,7 +4,7 @@
 //! something fails. The position is stored in the destination, so the next session or process starts the same way.
 //!
 //! - `side`: the flags of each side, and connecting; `cluster`: its calls; `keys`: paged reads; `history`: its watch;
-//! - `to_standby`, `plan`, `documents`, `handover`: writing to Quorate; `registry`, `policies`: its documents below cluster version 5;
+//! - `to_standby`, `plan`, `documents`, `handover`: writing to Quorate;
 //! - `to_etcd`, `etcd_leases`: writing with etcd's calls;
 //! - `lag`: progress and metrics; `verify`: comparing the sides; `stop`: why a session ends.
 
@@ -16,8 +16,6 @@ mod history;
 mod keys;
 mod lag;
 mod plan;
-mod policies;
-mod registry;
 mod side;
 mod stop;
 mod to_etcd;
@@ -117,7 +115,6 @@ struct Mirror {
     is_attached: Cell<bool>,
     /// The revision of an etcd destination's position key when this process last saw it.
     position_key_revision: Cell<i64>,
-    has_warned_of_documents: Cell<bool>,
     handover_warning: Cell<String>,
 }
 
@@ -143,7 +140,6 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
         lag: Arc::default(),
         is_attached: Cell::new(false),
         position_key_revision: Cell::new(0),
-        has_warned_of_documents: Cell::new(false),
     };
     if let Some(address) = &arguments.metrics_listen {
         mirror.lag.serve(address).await?;

@@ -85,8 +85,6 @@ impl Stop {
             _ if is(EtcdError::MirrorDiverged) => Self::diverged("it rejects the next change"),
             _ if is(EtcdError::TooManyOps) || is_too_large => Self::TooLarge(text),
             _ if is(EtcdError::StandbyMoved) => Self::Retry(text),
-            // It rises by itself once all members are up and upgraded.
-            _ if status.kind() == Kind::ClusterVersion => Self::Retry(text),
             ErrorCode::InvalidArgument
             | ErrorCode::FailedPrecondition
             | ErrorCode::Unimplemented => Self::Fatal(Failure::new(Exit::Failed, text)),

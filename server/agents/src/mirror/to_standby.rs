@@ -10,16 +10,15 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use quorate_proto::v1::{
     MirrorAttachRequest, MirrorBatch, MirrorWriteRequest, MirroredRevisions, StandbyStatusResponse,
 };
-use quorate_server_base::failure::warn;
 use quorate_server_cli::progress::share;
 use quorate_store::MAX_MIRROR_BATCH_BYTES;
 
 use super::cluster::Cluster;
-use super::documents::{Catalogs, LEFT_OUT};
+use super::documents::Catalogs;
 use super::history::{History, revision_of};
 use super::plan::{Comparison, Origin, Plan};
 use super::stop::Stop;
-use super::{Mirror, announce_copy, handover, keys, policies, registry, repeat};
+use super::{Mirror, announce_copy, handover, keys, repeat};
 
 /// A batch is closed at the first end of a revision after this size.
 const BATCH_BYTES: usize = 512 << 10;
@@ -125,14 +124,9 @@ impl Session<'_> {
             comparison.check_equal().await?;
         }
         if !is_attached {
-            // etcd has no such status, and no names whose meaning could change.
-            let source = self.source.standby_status().await?;
             let request = MirrorAttachRequest {
-                has_exact_protocol_rules: source
-                    .as_ref()
-                    .is_some_and(|status| status.has_exact_protocol_rules),
-                has_current_protocol_rules: source
-                    .is_none_or(|status| status.has_current_protocol_rules),
+                has_current_protocol_rules: true,
+                has_exact_protocol_rules: true,
                 mirror: mirror.id,
                 source_cluster_id: self.source.id,
                 source: mirror.source.clone(),
@@ -389,7 +383,7 @@ impl Session<'_> {
             swept.compacted_revision = compacted_revision;
         }
         if !swept.catalogs.refresh(self.source, self.standby).await? {
-            return Box::pin(self.mirror_registry()).await;
+            return Ok(());
         }
         for documents in swept.catalogs.changes() {
             self.write(MirrorBatch {
@@ -399,28 +393,6 @@ impl Session<'_> {
             .await?;
         }
         Box::pin(handover::carry(self.mirror, self.source, self.standby)).await
-    }
-
-    /// Mirrors the overrides, persistent instances and policies if a side is below cluster version 5.
-    async fn mirror_registry(&self) -> Result<(), Stop> {
-        if let Some(wanted) = self.source.registry().await?
-            && let Some(present) = self.standby.registry().await?
-        {
-            if !self.mirror.has_warned_of_documents.replace(true) {
-                warn(LEFT_OUT);
-            }
-            let policies = policies::changes(self.source, self.standby).await?;
-            for mut request in registry::changes(&wanted, &present)
-                .into_iter()
-                .chain(policies)
-            {
-                request.mirror = self.mirror.id;
-                self.standby
-                    .call(self.standby.channel.mirror_registry(request))
-                    .await?;
-            }
-        }
-        Ok(())
     }
 }
 

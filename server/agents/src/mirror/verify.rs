@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use prost::Message;
 use quorate_proto::mvccpb::{ConsulAttributes, KeyValue};
-use quorate_proto::v1::{DecisionsResponse, Override};
-use quorate_server_base::failure::{Exit, warn};
+use quorate_proto::v1::Override;
+use quorate_server_base::failure::Exit;
 use quorate_server_base::readable::lease_id;
 use quorate_server_catalog::catalog::{effect_text, target_text};
 use quorate_server_cli::output::{Format, Printer, bytes};
@@ -20,11 +20,11 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
-use super::documents::{Catalogs, Documents, LEFT_OUT};
+use super::documents::Catalogs;
 use super::keys::Scan;
 use super::stop::Stop;
 use super::to_etcd::{POSITION_KEY, Position};
-use super::{MAX_REPEAT_PAUSE, counted, policies, registry};
+use super::{MAX_REPEAT_PAUSE, counted};
 
 /// A mirror that has written nothing for so long does not run.
 const IDLE_TIMEOUT: Duration = MAX_REPEAT_PAUSE.saturating_add(Duration::from_secs(2));
@@ -247,11 +247,7 @@ async fn lasting(
     is_followed: bool,
 ) -> Result<(usize, Vec<Difference>), Stop> {
     let mut catalogs = Catalogs::default();
-    let first = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
-    if first.is_partial {
-        warn(LEFT_OUT);
-    }
-    let mut lasting = first.differences;
+    let (leases, mut lasting) = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
     let (start, mut moved, mut last) = (Instant::now(), Instant::now(), Progress::default());
     while is_followed && !lasting.is_empty() {
         tokio::time::sleep(POLL_INTERVAL * 5).await;
@@ -261,9 +257,8 @@ async fn lasting(
         }
         // Decided before the last comparison, so that a slow one cannot use up the wait.
         let is_over = moved.elapsed() >= IDLE_TIMEOUT || start.elapsed() >= SETTLE_TIMEOUT;
-        let again = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
-        let again = again.differences.iter();
-        let again = BTreeMap::from_iter(again.map(|one| (one.identity(), one.contents)));
+        let (_, again) = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
+        let again = BTreeMap::from_iter(again.iter().map(|one| (one.identity(), one.contents)));
         // What keeps changing in the source is never equal. It is mirrored if it changes on both sides.
         lasting.retain(|one| {
             let now = again.get(&one.identity());
@@ -273,7 +268,7 @@ async fn lasting(
             break;
         }
     }
-    Ok((first.leases, lasting))
+    Ok((leases, lasting))
 }
 
 /// The fields in which two records of a key differ.
@@ -308,21 +303,13 @@ fn fields(a: &KeyValue, b: &KeyValue, ignore_revisions: bool) -> Vec<(&'static s
     all
 }
 
-/// One comparison of what has no revisions.
-struct Unversioned {
-    /// The number of the source's leases.
-    leases: usize,
-    differences: Vec<Difference>,
-    /// Whether both sides may have documents that cannot be compared.
-    is_partial: bool,
-}
-
+/// Compares what has no revisions once. Returns the number of the source's leases, and the differences.
 async fn unversioned(
     source: &Cluster,
     destination: &Cluster,
     catalogs: &mut Catalogs,
-) -> Result<Unversioned, Stop> {
-    let (mut all, mut is_partial) = (Vec::new(), false);
+) -> Result<(usize, Vec<Difference>), Stop> {
+    let mut all = Vec::new();
     let (theirs, ours) = (ttls(source).await?, ttls(destination).await?);
     compare("lease", [&theirs, &ours], &mut all, |a, b| {
         ("ttl", [(*a).into(), (*b).into()])
@@ -330,45 +317,19 @@ async fn unversioned(
     if catalogs.refresh(source, destination).await? {
         let [wanted, present] = catalogs.comparable().map(by_kind);
         let none = BTreeMap::new();
-        for kind in BTreeSet::from_iter(wanted.keys().chain(present.keys())) {
-            let sides = [&wanted, &present].map(|side| side.get(kind).unwrap_or(&none));
-            compare(kind, sides, &mut all, definition);
-        }
-    } else if let Some(wanted) = source.registry().await? {
-        let present = destination.registry().await?;
-        is_partial = present.is_some();
-        let sides = [wanted, present.unwrap_or_default()];
-        let overrides = sides.each_ref().map(|side| encoded(overrides(side)));
-        compare("override", overrides.each_ref(), &mut all, definition);
-        let instances = sides
-            .each_ref()
-            .map(|side| encoded(registry::instances(side)));
-        compare("instance", instances.each_ref(), &mut all, definition);
-        let sides = [
-            source.policies(true).await?,
-            destination.policies(true).await?,
-        ];
-        let policies = sides.map(|mut all| {
-            all.retain(policies::is_live);
-            let all = policies::by_name(all);
-            encoded(all.iter().map(|(name, one)| (name.clone(), one)))
+        let mut kinds = BTreeSet::from_iter(wanted.keys().chain(present.keys()));
+        // etcd has no documents. Those that direct traffic would be missed after a move there.
+        kinds.retain(|kind| {
+            destination.is_standby || ["override", "instance", "policy"].contains(kind)
         });
-        compare("policy", policies.each_ref(), &mut all, definition);
+        for kind in kinds {
+            let sides = [&wanted, &present].map(|side| side.get(kind).unwrap_or(&none));
+            compare(kind, sides, &mut all, |_, _| {
+                ("definition", [Value::Null, Value::Null])
+            });
+        }
     }
-    Ok(Unversioned {
-        leases: theirs.len(),
-        differences: all,
-        is_partial,
-    })
-}
-
-fn definition<T>(_: &T, _: &T) -> (&'static str, [Value; 2]) {
-    ("definition", [Value::Null, Value::Null])
-}
-
-fn encoded<'a, T: Message + 'a>(all: impl IntoIterator<Item = (String, &'a T)>) -> Documents {
-    let all = all.into_iter();
-    all.map(|(name, one)| (name, one.encode_to_vec())).collect()
+    Ok((theirs.len(), all))
 }
 
 /// The contents by their kind's noun, and by a name for people, such as `NAMESPACE/SERVICE`.
@@ -400,10 +361,6 @@ async fn ttls(cluster: &Cluster) -> Result<BTreeMap<String, i64>, Stop> {
     Ok(live
         .map(|lease| (lease_id(lease.id), lease.ttl_seconds))
         .collect())
-}
-
-fn overrides(registry: &DecisionsResponse) -> impl Iterator<Item = (String, &Override)> {
-    (registry.overrides.iter()).map(|one| (override_name(one), one))
 }
 
 fn override_name(one: &Override) -> String {

@@ -56,29 +56,6 @@ pub fn replace_instance(
     Ok((amendment, actions.join("; ")))
 }
 
-pub(super) fn mirror(
-    catalog: &Catalog,
-    request: &v1::MirrorRegistryRequest,
-    max_count: usize,
-    amendment: &mut Amendment,
-) -> Result<(), Error> {
-    let name_of = |one: &v1::PersistentInstance| -> Result<String, Error> {
-        let service = convert::service_key(one.service.as_ref())?;
-        let id = convert::instance(one.instance.clone())?.id;
-        Ok(instance_name(&service, &id))
-    };
-    for old in &request.remove_instances {
-        amendment.delete.push(name_of(old)?);
-    }
-    for new in &request.put_instances {
-        let name = name_of(new)?;
-        new.probe.iter().try_for_each(probe::check)?;
-        amendment.put.push(document(name, new));
-    }
-    let checked = pool(max_count).check_copy(catalog, amendment);
-    checked.map_err(|full| limit_reached(full, max_count))
-}
-
 pub fn instance_owner(catalog: &Catalog, service: &ServiceKey, id: &str) -> Owner {
     Owner::of(catalog.get(&instance_name(service, id)).unwrap_or_default())
 }

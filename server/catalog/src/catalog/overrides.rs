@@ -7,7 +7,7 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, origin};
 
-use super::{all, audited, check_texts, decode, document, next_name, next_number, unchanged};
+use super::{all, audited, check_texts, decode, document, next_name, unchanged};
 use crate::holder::Holder;
 use crate::pool::{Full, Pool};
 
@@ -58,24 +58,6 @@ pub(super) fn clear_all(
         return Err(Error::new(ErrorCode::NotFound, why));
     }
     Ok((amendment, format!("clear overrides: {target}")))
-}
-
-pub(super) fn mirror(
-    catalog: &Catalog,
-    request: &v1::MirrorRegistryRequest,
-    amendment: &mut Amendment,
-) -> Result<(), Error> {
-    // A repeated request must not add an override twice.
-    amendment.delete.extend(override_names(catalog, |old| {
-        request.remove_overrides.contains(&old) || request.add_overrides.contains(&old)
-    }));
-    for (number, new) in (next_number(catalog, OVERRIDES)..).zip(&request.add_overrides) {
-        check_override(&new.target.clone().unwrap_or_default(), new.effect)?;
-        amendment
-            .put
-            .push(document(format!("{OVERRIDES}{number:020}"), new));
-    }
-    POOL.check_copy(catalog, amendment).map_err(limit_reached)
 }
 
 fn limit_reached(_: Full) -> Error {

@@ -1,4 +1,4 @@
-//! Changes of policies: an operator's documents, a rollout's split, and a mirror's copies.
+//! Changes of policies: an operator's documents, and a rollout's split.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -12,8 +12,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey};
 use serde_json::Value;
 
 use super::file::{self, Source};
-use super::store::Origin;
-use super::{Draft, key_of, scope_of, store};
+use super::{Draft, key_of, store};
 use crate::{catalog, rollouts};
 
 /// The documents that an audit record names.
@@ -112,7 +111,7 @@ pub fn plan(
         }
     }
     // It also bounds the work of the validation.
-    store::check_inherited(catalog, &after.changed, Origin::Local)?;
+    store::check_inherited(catalog, &after.changed)?;
     for scope in validate(&mut after, edits, (revision, changed_at_ms))? {
         let splits = [store::current(catalog, &scope), after.current(&scope)];
         let [before, now] = splits.map(|record| record?.split);
@@ -126,7 +125,7 @@ pub fn plan(
     let mut amendment = None;
     if !after.changed.is_empty() {
         let notes_splits = cluster_version >= RELEASE_GROUPS;
-        let mut written = store::write(catalog, &after.changed, Origin::Local, notes_splits)?;
+        let mut written = store::write(catalog, &after.changed, notes_splits)?;
         written.put.extend(ended_rollouts);
         let audited = catalog::audited(catalog, written, action, &signature)?;
         if !options.dry_run {
@@ -155,34 +154,7 @@ pub fn set_split(
     let mut record = store::current(catalog, &scope).unwrap_or_else(|| absent(&scope));
     record.split = split;
     (record.split_revision, record.changed_at_ms) = next_version(catalog);
-    store::write(catalog, &[(scope, record)].into(), Origin::Local, false)
-}
-
-/// Adds a mirror's changes of policies to its amendment. They keep the source's revisions and signatures.
-pub fn mirror(
-    catalog: &Catalog,
-    request: &v1::MirrorRegistryRequest,
-    mut amendment: Amendment,
-    cluster_version: u32,
-) -> Result<Amendment, Error> {
-    let mut records = BTreeMap::new();
-    for key in &request.remove_policies {
-        let scope = scope_of(Some(key))?;
-        let mut record = absent(&scope);
-        (record.revision, record.changed_at_ms) = next_version(catalog);
-        super::standby::ACTION.clone_into(&mut record.action);
-        records.insert(scope, record);
-    }
-    for record in &request.put_policies {
-        records.insert(scope_of(record.service.as_ref())?, record.clone());
-    }
-    if !records.is_empty() {
-        let notes_splits = cluster_version >= RELEASE_GROUPS;
-        let written = store::write(catalog, &records, Origin::Mirror, notes_splits)?;
-        amendment.put.extend(written.put);
-        amendment.delete.extend(written.delete);
-    }
-    Ok(amendment)
+    store::write(catalog, &[(scope, record)].into(), false)
 }
 
 /// The differences between two canonical documents; an empty text is no document.

@@ -19,13 +19,11 @@ use quorate_proto::v1;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
-pub use self::change::{Edit, field_changes, mirror, plan, set_split};
+pub use self::change::{Edit, field_changes, plan, set_split};
 pub use self::draft::Draft;
 pub use self::rollback::rollback;
 pub use self::standby::own_deletions;
-pub use self::store::{
-    affected_since, current, has_any, history, list, newest_revision, revision, scopes,
-};
+pub use self::store::{affected_since, current, history, list, newest_revision, revision, scopes};
 
 /// The service name that stands for a namespace's defaults.
 pub const DEFAULTS: &str = "*";

@@ -12,7 +12,7 @@ use quorate_proto::v1::PolicyRevision;
 
 use super::store::{CLOCK, CURRENT, DELETED, MAX_DELETED};
 
-pub(super) const ACTION: &str = "delete, since the mirror's source does not have it";
+const ACTION: &str = "delete, since the mirror's source does not have it";
 /// Number of its own deletion records that a standby may keep even if the source's records fill the limit.
 const MIN_KEPT: usize = 1_000;
 

@@ -45,14 +45,6 @@ const POOL: Pool = Pool {
     holder: |name, content| Summary::of(content).holder(namespace_in(name)),
 };
 
-/// Where new revisions come from.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Origin {
-    Local,
-    /// A standby must hold all that its source can.
-    Mirror,
-}
-
 /// Two fields of a `PolicyRevision`, which are cheap to read without its texts.
 #[derive(Message)]
 struct Summary {
@@ -148,10 +140,6 @@ pub fn affected_since(before: &Catalog, now: &Catalog) -> BTreeSet<Scope> {
     scopes
 }
 
-pub fn has_any(catalog: &Catalog) -> bool {
-    catalog.usage(CURRENT).0 > 0
-}
-
 /// The newest revision among all policy documents; 0 before the first.
 pub fn newest_revision(catalog: &Catalog) -> u64 {
     clock(catalog).0
@@ -178,7 +166,6 @@ pub(super) fn version(record: &PolicyRevision) -> (u64, u64) {
 pub(super) fn write(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
-    origin: Origin,
     notes_splits: bool,
 ) -> Result<Amendment, Error> {
     let mut amendment = Amendment {
@@ -214,8 +201,8 @@ pub(super) fn write(
         revision = revision.max(version(record).0);
         changed_at_ms = changed_at_ms.max(record.changed_at_ms);
     }
-    check_room(catalog, &amendment, origin)?;
-    check_inherited(catalog, records, origin)?;
+    check_room(catalog, &amendment)?;
+    check_inherited(catalog, records)?;
     trim_history(catalog, &touched, &mut amendment);
     trim_deleted(catalog, &mut amendment);
     let clock = PolicyRevision {
@@ -245,7 +232,7 @@ fn dropped_splits(
 }
 
 /// A change that adds no document and no text is always accepted, so a full catalog can still stop a canary.
-fn check_room(catalog: &Catalog, amendment: &Amendment, origin: Origin) -> Result<(), Error> {
+fn check_room(catalog: &Catalog, amendment: &Amendment) -> Result<(), Error> {
     /// More than a split and a signature take.
     const SLACK: usize = 4 << 10;
     let (before, after) = (
@@ -253,12 +240,7 @@ fn check_room(catalog: &Catalog, amendment: &Amendment, origin: Origin) -> Resul
         usage_after(catalog, amendment, CURRENT),
     );
     let is_small = after.0 <= before.0 && after.1 <= (before.1 + SLACK).min(2 * MAX_POLICY_BYTES);
-    let checked = match origin {
-        _ if is_small => Ok(()),
-        Origin::Local => POOL.check(catalog, amendment),
-        Origin::Mirror => POOL.check_copy(catalog, amendment),
-    };
-    if checked.is_err() {
+    if !is_small && POOL.check(catalog, amendment).is_err() {
         let why = format!(
             "policy limit reached ({MAX_POLICIES} documents or {} MiB); remove some with 'quorate policy delete'",
             MAX_POLICY_BYTES >> 20
@@ -272,7 +254,6 @@ fn check_room(catalog: &Catalog, amendment: &Amendment, origin: Origin) -> Resul
 pub(super) fn check_inherited(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
-    origin: Origin,
 ) -> Result<(), Error> {
     let inherited = |changed: &BTreeMap<Scope, PolicyRevision>| -> Tally<String> {
         let mut all: BTreeSet<Scope> = scopes(catalog)
@@ -314,7 +295,7 @@ pub(super) fn check_inherited(
     let usage = Usage {
         total: total(&after) - 1,
         held: held.sum::<usize>().saturating_sub(1),
-        is_root: origin == Origin::Mirror || author.is_root(catalog.auth()),
+        is_root: author.is_root(catalog.auth()),
     };
     if !usage.admits(1, MAX_INHERITED_BYTES) && total(&after) > total(&inherited(&BTreeMap::new()))
     {

@@ -59,7 +59,6 @@ pub(crate) const METHODS: Methods = Methods {
         "quorate.v1.Standby/StandbyPromote",
         "quorate.v1.Standby/MirrorAttach",
         "quorate.v1.Standby/MirrorWrite",
-        "quorate.v1.Standby/MirrorRegistry",
         "quorate.v1.Standby/MirrorRange",
         "quorate.v1.Standby/MirrorCatalog",
         "quorate.v1.Standby/MirrorAnnounce",

@@ -158,7 +158,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(User, "quorate.v1.Standby", "StandbyStatus");
     // Root's request is rejected for its reason, so that the cluster stays writable.
     rule!(Root, "quorate.v1.Standby", "StandbyDemote", v1::DemoteRequest { signature: message!(v1::Signature { why: "\n" }) });
-    rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorRegistry MirrorCatalog");
+    rule!(Root, "quorate.v1.Standby", "StandbyPromote MirrorAttach MirrorWrite MirrorCatalog");
     rule!(Root, "quorate.v1.Standby", "MirrorAnnounce MirrorHandover StandbyForget");
     rule!(Anyone, "quorate.v1.Edges", "DescribeCluster");
     rule!(User, "quorate.v1.Registry", "Locate");

@@ -19,7 +19,6 @@ handlers! {
         standby_promote(v1::PromoteRequest) -> v1::StandbyStatusResponse;
         mirror_attach(v1::MirrorAttachRequest) -> v1::StandbyStatusResponse;
         mirror_write(v1::MirrorWriteRequest) -> v1::MirrorWriteResponse;
-        mirror_registry(v1::MirrorRegistryRequest) -> v1::MirrorWriteResponse;
         mirror_announce(v1::StandbyCluster) -> v1::Handover;
         mirror_handover(v1::MirrorHandoverRequest) -> v1::MirrorWriteResponse;
         standby_forget(v1::ForgetStandbyRequest) -> v1::StandbyStatusResponse;
