@@ -172,6 +172,8 @@ def test_bootstrap_flags_count_only_on_the_first_start(servers):
     [
         ("--experimental-watch-progress-notify-interval=soon", {}, "", "for --experimental-watch-progress-notify"),
         ("--heartbeat-interval=500", {"ETCD_ELECTION_TIMEOUT": "600"}, "", "ETCD_ELECTION_TIMEOUT must be at least"),
+        ("--feature-gates=Unknown=true", {}, "", "for --feature-gates: there is no feature gate 'Unknown'"),
+        ("--tls-min-version=TLS1.1", {}, "", "for --tls-min-version"),
         ("--name=a", {"ETCD_PRE_VOTE": "perhaps"}, "", "'perhaps' for ETCD_PRE_VOTE"),
         ("--config-file=c.yml", {}, "peer-transport-security: {auto-tls: 2}", "'peer-transport-security.auto-tls'"),
         ("--config-file=c.yml", {}, "discovery-config: {token: t}", "'discovery-config.client.endpoints' and"),
@@ -181,6 +183,19 @@ def test_an_error_names_what_the_user_gave(tmp_path, flag, variables, text, name
     (tmp_path / "c.yml").write_text(text)
     done = run(QUORATE, "etcd", flag, env=variables, cwd=tmp_path, check=False)
     assert (done.returncode, named in done.stderr) == (2, True), done.stderr
+
+
+@pytest.mark.parametrize("flag", ["--listen-metrics-urls", "--listen-client-http-urls"])
+def test_an_address_in_use_fails_the_start(servers, flag):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        assert flag in refusal(servers.member("quorate-etcd", flag, f"http://127.0.0.1:{taken.getsockname()[1]}"))
+
+
+@pytest.mark.parametrize(
+    "flags", ["--auth-token=jwt,sign-method=RS256,priv-key=missing", "--peer-cert-file=missing --peer-key-file=missing"]
+)
+def test_a_missing_key_fails_the_start_without_tls_too(servers, flags):
+    assert "missing" in refusal(servers.member("quorate-etcd", *flags.split()))
 
 
 def test_an_error_in_a_file_names_the_line_of_a_no_break_space(tmp_path):

@@ -1,7 +1,6 @@
 """Starts etcd 3.7 and `quorate etcd` with the same configurations, and compares whether and where they listen.
 
-CONFIGURATION_SEEDS=FIRST-LAST selects other configurations. If QUORATE_RELEASED names an earlier release's binary,
-whatever that starts with must start, too.
+CONFIGURATION_SEEDS=FIRST-LAST selects other configurations.
 """
 
 import json
@@ -15,7 +14,6 @@ import pytest
 from servers import ETCD, QUORATE, ROOT, run
 
 FIRST, LAST = map(int, os.environ.get("CONFIGURATION_SEEDS", "1-60").split("-"))
-RELEASED = os.environ.get("QUORATE_RELEASED")
 ETCD_34 = ROOT / "target/interop/etcd-3.4/usr/bin/etcd"
 ISOLATED = ["unshare", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"]
 SECTIONS = {
@@ -168,12 +166,10 @@ def compare(directory, *configuration):
         assert "etcd would" not in log
     elif ours:
         # At the level `error`, there are no warnings.
-        has_warned = re.search("etcd would|ignoring the invalid|cannot (open|listen)", log)
+        has_warned = re.search("etcd would|cannot open", log)
         assert has_warned or "dpanic" in str(configuration)
     else:
         assert "panicked" not in log
-        if RELEASED and "existing" not in str(configuration):
-            assert not observe(directory / "released", [RELEASED, "etcd"], *configuration)[0]
     return ours
 
 

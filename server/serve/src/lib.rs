@@ -82,14 +82,8 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     };
     let initial = initial.map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
     // Before anything is written.
-    match config.auth.jwt.as_ref().map(Jwt::load) {
-        Some(Err(why)) if config.is_lenient() => {
-            // A filter on the crate's root would match all its modules.
-            tracing::warn!(target: "quorate_server_serve::server", "ignoring --auth-token, so no JWT is accepted: {why}");
-            config.auth.jwt = None;
-        }
-        Some(Err(why)) => return Err(Failure::new(Exit::Usage, why)),
-        Some(Ok(_)) | None => {}
+    if let Some(jwt) = &config.auth.jwt {
+        Jwt::load(jwt).map_err(|why| Failure::new(Exit::Usage, why))?;
     }
     let destination = config
         .backups
@@ -103,7 +97,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         front_end.bind(&mut config)?;
     }
     config.settle_schemes();
-    let listeners = Listeners::bind(&mut config)?;
+    let listeners = Listeners::bind(&config)?;
     advertised::derive_peer_urls(&mut config, &listeners.addresses);
     // Everything that serves neither clients nor members runs here, on this thread.
     let background = tokio::runtime::Builder::new_current_thread()

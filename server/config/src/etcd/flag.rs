@@ -14,8 +14,6 @@ pub struct Flag {
     /// The default value, as it would be typed on the command line.
     pub default: &'static str,
     pub meaning: Meaning,
-    /// Earlier releases, which had no TLS, took any value. So without TLS a wrong one is only a warning.
-    pub(super) was_ignored: bool,
 }
 
 /// The type of a flag's value in etcd.
@@ -76,13 +74,7 @@ impl Flag {
             kind,
             default,
             meaning,
-            was_ignored: false,
         }
-    }
-
-    pub(super) const fn once_ignored(mut self) -> Self {
-        self.was_ignored = true;
-        self
     }
 
     /// The flags of etcd 3.4 to 3.7, and the settings that only its file has.

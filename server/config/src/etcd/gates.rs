@@ -31,23 +31,21 @@ pub const GATES: &[(&str, &str)] = &[
 /// Applies a list of `NAME=BOOL`.
 ///
 /// # Errors
-/// The first item that etcd would reject. The other items are still applied.
+/// The first item that etcd would reject.
 pub(super) fn set(to: &mut ServeArguments, text: &str) -> Result<(), String> {
-    let (mut local, mut alpha, mut outcome) = (None, None, Ok(()));
+    let (mut local, mut alpha) = (None, None);
     for item in text.split(',').filter(|item| !item.is_empty()) {
         let (name, value) = item.split_once('=').unwrap_or((item, ""));
         match (name.trim(), go::boolean(value.trim())) {
             (name, _) if GATES.iter().all(|(known, _)| *known != name) => {
-                outcome = outcome.and(Err(format!("there is no feature gate '{name}'")));
+                return Err(format!("there is no feature gate '{name}'"));
             }
-            (name, None) => {
-                outcome = outcome.and(Err(format!("expected {name}=true or {name}=false")))
-            }
+            (name, None) => return Err(format!("expected {name}=true or {name}=false")),
             (LOCAL_ADDRESS, value) => local = value,
             (ALL_ALPHA, value) => alpha = value,
             _ => {}
         }
     }
     to.etcd.binds_peer_source = local.or(alpha).unwrap_or_default();
-    outcome
+    Ok(())
 }

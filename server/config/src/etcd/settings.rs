@@ -1,7 +1,6 @@
 //! Applies the given values and etcd's defaults, and collects the warnings.
 //!
-//! Whatever etcd starts with must start. What only earlier releases of Quorate started with gets a warning, unless it
-//! would bootstrap a second cluster.
+//! Whatever etcd starts with must start. A value in Quorate's own forms, which etcd rejects, gets a warning.
 
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -13,8 +12,7 @@ use super::flag::{Flag, Given, Meaning};
 use super::options::{EtcdOptions, Keepalive};
 use super::spelling::Spelling;
 use crate::{
-    InitialClusterState, ListenAddress, LogFormat, REQUEST_SIZES, ServeArguments,
-    WATCH_PROGRESS_INTERVALS, fixed,
+    InitialClusterState, LogFormat, REQUEST_SIZES, ServeArguments, WATCH_PROGRESS_INTERVALS, fixed,
 };
 
 /// etcd's settings, translated into those of `quorate serve`.
@@ -70,7 +68,6 @@ fn apply(
     given: &[Given],
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
-    let mut tolerated = Vec::new();
     for flag in Flag::all() {
         let all: Vec<&Given> = given
             .iter()
@@ -87,14 +84,9 @@ fn apply(
             _ => last.value()?,
         };
         match flag.meaning {
-            Meaning::Sets(_, set) | Meaning::Does(_, set) => match set(to, &value) {
-                Ok(()) => {}
-                Err(cause) if flag.was_ignored => {
-                    tolerated.push(last.invalid(&cause));
-                    continue;
-                }
-                Err(cause) => return Err(last.invalid(&cause)),
-            },
+            Meaning::Sets(_, set) | Meaning::Does(_, set) => {
+                set(to, &value).map_err(|cause| last.invalid(&cause))?;
+            }
             Meaning::Absent(instead) if value != flag.default => {
                 warnings.push(format!("{} has no effect: {instead}", last.source));
             }
@@ -107,18 +99,6 @@ fn apply(
                 flag.kind.expected()
             ));
         }
-    }
-    let lists = [&to.listen_client, &to.listen_peer];
-    let uses_tls = lists
-        .into_iter()
-        .flatten()
-        .flatten()
-        .any(ListenAddress::is_tls);
-    for error in tolerated {
-        if uses_tls {
-            return Err(error);
-        }
-        warnings.push(format!("ignoring the {error}"));
     }
     Ok(())
 }

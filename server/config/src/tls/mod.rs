@@ -170,13 +170,6 @@ impl Config {
         }
     }
 
-    /// Whether an unusable setting for TLS, tokens or the metrics port is only a warning: earlier releases of
-    /// `quorate etcd` ignored those, and started with any command line that had no TLS address.
-    pub fn is_lenient(&self) -> bool {
-        self.from_etcd
-            && [self.client_transport(), self.peer_transport()] == [Transport::Plaintext; 2]
-    }
-
     /// Whether the peer addresses, taken together, accept plaintext, TLS or both.
     pub fn peer_transport(&self) -> Transport {
         Transport::of_all(&self.listen_peer)

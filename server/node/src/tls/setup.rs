@@ -32,13 +32,6 @@ impl Tls {
             &config.listen_metrics,
         ]
         .map(|addresses| addresses.iter().any(ListenAddress::is_tls));
-        let unless_optional = |loaded: anyhow::Result<()>| match loaded {
-            Err(error) if config.is_lenient() => {
-                tracing::warn!("ignoring a TLS setting: {error:#}");
-                Ok(())
-            }
-            loaded => loaded,
-        };
         let settings = &config.tls;
         let protocol = std::cell::LazyCell::new(|| Protocol::of(settings));
         let protocol = || (*protocol).clone().map_err(anyhow::Error::msg);
@@ -47,10 +40,7 @@ impl Tls {
             .iter()
             .flat_map(|port| &port.addresses);
         if client_tls || metrics_tls || front_ends.any(ListenAddress::is_tls) {
-            unless_optional((|| {
-                tls.client = Some(tls.acceptor(config, Side::Client, protocol()?)?);
-                Ok(())
-            })())?;
+            tls.client = Some(tls.acceptor(config, Side::Client, protocol()?)?);
         }
         if peer_tls {
             let port = tls.acceptor(config, Side::Peer, protocol()?)?;
@@ -58,16 +48,11 @@ impl Tls {
             tls.peer = Some(port);
         } else if settings.peer.has_certificate() {
             // Other members may have https:// URLs.
-            let loaded = (|| {
-                let port = Self::default().acceptor(config, Side::Peer, protocol()?)?;
-                tls.to_peers = Some(to_peers(config, &port, protocol()?)?);
-                Ok(())
-            })();
-            unless_optional(loaded)?;
+            let port = Self::default().acceptor(config, Side::Peer, protocol()?)?;
+            tls.to_peers = Some(to_peers(config, &port, protocol()?)?);
         }
-        let to_probes = Connector::new(&settings.probe)
-            .context("--client-cert-file or --probe-trusted-ca-file");
-        unless_optional(to_probes.map(|connector| tls.to_probes = connector))?;
+        tls.to_probes = Connector::new(&settings.probe)
+            .context("--client-cert-file or --probe-trusted-ca-file")?;
         check_plaintext(
             config,
             Side::Client,

@@ -89,7 +89,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     }
     let mut enrollment = Enrollment::prepare(&mut config)?;
     config.settle_schemes();
-    let bound = Listeners::bind(&mut config)?;
+    let bound = Listeners::bind(&config)?;
     let join = Vec::from_iter(config.join.iter().map(ToString::to_string));
     let seeds = enrollment.as_ref().map_or_else(
         || Seeds {

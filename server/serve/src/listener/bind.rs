@@ -24,11 +24,11 @@ pub(crate) struct Bound {
 }
 
 impl Listeners {
-    /// Binds everything a configuration names. An address that may fail, and does, is removed from it.
+    /// Binds everything a configuration names.
     ///
     /// # Errors
     /// The first address that cannot be listened on.
-    pub(crate) fn bind(config: &mut Config) -> Result<Bound, Failure> {
+    pub(crate) fn bind(config: &Config) -> Result<Bound, Failure> {
         let lists = [
             &config.listen_client,
             &config.listen_peer,
@@ -36,40 +36,25 @@ impl Listeners {
         ];
         let ports = config.front_end_ports.iter().map(|port| &port.addresses);
         let all: Vec<ListenAddress> = lists.into_iter().chain(ports).flatten().cloned().collect();
-        let (is_lenient, from_etcd) = (config.is_lenient(), config.from_etcd);
         let options = |one: &ListenAddress| SocketOptions {
             reuse_port: config.etcd.reuse_port,
-            dual_stack: from_etcd && !all.iter().any(|other| collide_in_ipv6(one, other)),
+            dual_stack: config.from_etcd && !all.iter().any(|other| collide_in_ipv6(one, other)),
         };
-        let bind_all = |addresses: &mut Vec<ListenAddress>, purpose: &str, flag: &str| {
-            let mut sockets = Vec::new();
-            for address in std::mem::take(addresses) {
-                let (flag, may_fail) = match address.is_http_only() {
-                    true => ("--listen-client-http-urls", is_lenient),
-                    false => (flag, is_lenient && purpose == "metrics"),
+        let bind_all = |addresses: &[ListenAddress], purpose: &str, flag: &str| {
+            let sockets = addresses.iter().map(|address| {
+                let flag = match address.is_http_only() {
+                    true => "--listen-client-http-urls",
+                    false => flag,
                 };
-                match bind(&address, options(&address), purpose, flag) {
-                    Ok(socket) => {
-                        sockets.push(socket);
-                        addresses.push(address);
-                    }
-                    Err(failure) if may_fail => {
-                        tracing::error!("{failure}; starting without that address");
-                    }
-                    Err(failure) => return Err(failure),
-                }
-            }
-            Ok(sockets)
+                bind(address, options(address), purpose, flag)
+            });
+            sockets.collect::<Result<Vec<_>, _>>()
         };
-        let clients = bind_all(&mut config.listen_client, "clients", "--listen-client")?;
-        let peers = bind_all(&mut config.listen_peer, "peers", "--listen-peer")?;
-        let metrics = bind_all(
-            &mut config.listen_metrics,
-            "metrics",
-            "--listen-metrics-urls",
-        )?;
-        let ports = config.front_end_ports.iter_mut();
-        let front_ends = ports.map(|port| bind_all(&mut port.addresses, port.purpose, port.flag));
+        let clients = bind_all(&config.listen_client, "clients", "--listen-client")?;
+        let peers = bind_all(&config.listen_peer, "peers", "--listen-peer")?;
+        let metrics = bind_all(&config.listen_metrics, "metrics", "--listen-metrics-urls")?;
+        let ports = config.front_end_ports.iter();
+        let front_ends = ports.map(|port| bind_all(&port.addresses, port.purpose, port.flag));
         let front_ends = front_ends.collect::<Result<Vec<_>, _>>()?;
         let addresses = Addresses {
             clients: tcp_addresses(&clients),

@@ -31,7 +31,7 @@ to 3.7. It does not read `QUORATE_*` variables, so settings that etcd lacks, suc
 
 The server starts with a warning where etcd would not: with a value in [Quorate's own forms](input-forms.md) such as
 `8GiB`, a host name to listen on, no `--advertise-client-urls`, both a flag and its variable (the flag wins), or a log
-file, `--wal-dir`, metrics address or HTTP address that cannot be used. The meaning is clear, or the member can serve without it.
+file or `--wal-dir` that cannot be used. The meaning is clear, or the member can serve without it.
 
 It refuses to start where etcd would, in these cases:
 
@@ -39,6 +39,7 @@ It refuses to start where etcd would, in these cases:
 |---|---|
 | A running member in `--initial-cluster` belongs to another cluster | The new member would bootstrap a second cluster. To replace a cluster with an empty one, stop all its members first. |
 | A Unix socket's path is another kind of file, or a running server's socket | etcd deletes it, which loses the file or cuts that server off. |
+| `--client-cert-file` cannot be loaded, although no address has TLS | Probes over TLS present this certificate. |
 | `etcd gateway`, `etcd grpc-proxy` | They are separate programs; etcd's own work in front of Quorate. |
 
 These defaults and ranges differ:
