@@ -102,9 +102,10 @@ def test_only_the_first_message_of_a_snapshot_has_a_header(servers):
     assert list(last) == ["blob", "version"]
 
 
-@pytest.mark.parametrize(("agent", "is_native"), [("curl/8", False), ("tonic/0.14.6", True)])
-def test_the_first_releases_command_line_gets_the_format_that_it_reads(servers, agent, is_native):
-    lines = servers.start("quorate-etcd").http("/v3/maintenance/snapshot", "{}", headers={"User-Agent": agent})[1]
+@pytest.mark.parametrize(("asked", "is_native"), [({}, False), ({"quorate-snapshot": "native"}, True)])
+def test_a_rust_client_gets_etcds_format_unless_it_asks_for_ours(servers, asked, is_native):
+    headers = {"User-Agent": "tonic/0.14.6", **asked}
+    lines = servers.start("quorate-etcd").http("/v3/maintenance/snapshot", "{}", headers=headers)[1]
     first = base64.b64decode(json.loads(lines.splitlines()[0])["result"]["blob"])
     assert first.startswith(b"quorsnap") == is_native
 

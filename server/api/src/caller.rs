@@ -67,11 +67,7 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
             "hasleader" => caller.requires_leader = value == "true",
             "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
             "quorate-roles" => caller.wants_exact_roles = value == "exact",
-            "quorate-snapshot" => caller.wants_native_snapshot |= value == "native",
-            // The first release's command line reads no other format, and names only its gRPC library.
-            "user-agent" => {
-                caller.wants_native_snapshot |= value.as_bytes().starts_with(b"tonic/0.14.")
-            }
+            "quorate-snapshot" => caller.wants_native_snapshot = value == "native",
             "quorate-login" => caller.wants_local_login = value == "local",
             _ => {}
         }
