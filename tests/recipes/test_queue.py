@@ -61,11 +61,10 @@ def test_a_failing_item_is_set_aside_and_the_others_are_acknowledged(queue, resu
     queue("put", "codes", "--lines", "--max-deliveries", "2", stdin="3\n0\n")
     work = ["run", "codes", "--timeout", "0", "--retry-delay", "0", "--", "sh", "-c", "exit $(cat)"]
     assert queue(*work).returncode == 3
-    status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True}
+    status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True, "delayed": 0}
     assert result("status", "codes") == {**status, "kind": "fifo", "max_deliveries": 2, "opens": None}
     letter = {"name": None, "priority": 0, "deliveries": 2, "value": "3"}
-    assert result("dead-letters", "codes") == [letter]
-    assert result("dead-letters", "codes", "--errors") == [{**letter, "last_error": "the command exited with code 3"}]
+    assert result("dead-letters", "codes") == [{**letter, "last_error": "the command exited with code 3"}]
     heading, row = (line.split() for line in queue("status", "codes").stdout.splitlines())
     assert (heading[3], row[3], heading[-1]) == ("DEAD", "1", "DELAYED")
     assert queue("dead-letters", "codes").stdout.rstrip().endswith("exited with code 3")

@@ -59,9 +59,6 @@ enum QueueCommand {
         /// Maximum number of items to list, up to 1000
         #[arg(long, value_name = "COUNT", default_value = "100", value_parser = input::count::<usize>)]
         limit: usize,
-        /// Add the field last_error to the JSON; the table always has it
-        #[arg(long)]
-        errors: bool,
     },
     /// Return the dead letters to the queue
     Requeue(Name),
@@ -160,20 +157,11 @@ pub(super) async fn run(context: &Context, arguments: QueueArguments) -> Ending 
             context.call(stated.open(context).release()).await?;
             report(stated.name, "released")?;
         }
-        QueueCommand::DeadLetters {
-            name,
-            limit,
-            errors,
-        } => {
+        QueueCommand::DeadLetters { name, limit } => {
             let items = context.call(name.open(context).dead_letters(limit)).await?;
-            // Programs compare the whole objects of release 0.4.0.
-            let errors = errors || context.printer.format() == Format::Table;
-            let mut columns = ITEM_COLUMNS.to_vec();
-            columns.extend(errors.then_some("last_error"));
-            let with_error = |item: &Item| {
-                let error = errors.then(|| item.last_error.clone().into());
-                row(item).into_iter().chain(error).collect()
-            };
+            let columns = [&ITEM_COLUMNS[..], &["last_error"]].concat();
+            let with_error =
+                |item: &Item| [row(item), vec![item.last_error.clone().into()]].concat();
             context
                 .printer
                 .rows(&columns, items.iter().map(with_error).collect())?;
@@ -260,10 +248,6 @@ async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
     ];
     match context.printer.format() {
         Format::Table => context.printer.rows(&columns, vec![row]),
-        Format::Json => {
-            // Without delayed items, it is the object of release 0.4.0.
-            let shown = columns.len() - usize::from(status.delayed == 0);
-            context.printer.json(&object(&columns[..shown], row))
-        }
+        Format::Json => context.printer.json(&object(&columns, row)),
     }
 }
