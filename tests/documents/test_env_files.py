@@ -8,7 +8,7 @@ import json
 import os
 import random
 
-from documents_support import KEY, config, failure, key_flags, publish, shown
+from documents_support import KEY, config, failure, key_flags, publish
 from dotenv.parser import parse_stream
 from migration_support import Nacos, cluster
 
@@ -73,34 +73,21 @@ def test_a_mistake_has_its_line_and_a_schema_reads_numbers(servers, tmp_path):
     assert "PORT" in failure(publish(server, "app", "PORT=http", check=False))[1]
 
 
-def test_a_text_stays_a_text_and_a_push_makes_the_format_only_on_request(servers, tmp_path):
-    def formats():
-        return {one["name"]: one["current"]["format"] for one in shown(server, "list")}
-
-    server = servers.start("serve", "--max-cluster-version", 7)
+def test_a_pushed_file_has_keys_and_a_text_stays_a_text(servers, tmp_path):
+    server = servers.start("serve")
+    publish(server, "text.env", "A=0\n", "--format", "text")
     (directory := tmp_path / "files").mkdir()
-    for name in "old.env", ".env":
-        (directory / name).write_text("A=1\n")
-    config(server, "push", directory)
-    assert "needs cluster version 8" in failure(publish(server, "a.env", "A=1", check=False))[1]
-    server.stop()
-    del server.command[-2:]
-    server.start().wait()
-
+    (directory / "text.env").write_text("source other\n")
     (directory / "new.env").write_text("source other\n")
-    config(server, "push", directory)
-    publish(server, "old.env", "A=2\n")
-    config(server, "publish", directory / ".env", "--name", "old.env")
-    assert formats() == {"old.env": "text", "new.env": "text"}
-    assert values(server, "old.env") == {"content": "A=1\n"}
+    assert "new.env: line 1" in failure(config(server, "push", directory, check=False))[1]
 
-    assert "new.env: line 1" in failure(config(server, "push", directory, "--parse-env", check=False))[1]
     (directory / "new.env").write_text("B=2\n")
-    config(server, "push", directory, "--parse-env")
-    (directory / "new.env").write_text("B=3\n")
     config(server, "push", directory)
-    assert formats() == {"old.env": "env", "new.env": "env"}
-    assert (values(server, "old.env"), values(server, "new.env")) == ({"A": "1"}, {"B": "3"})
+    assert (values(server, "text.env"), values(server, "new.env")) == ({"content": "source other\n"}, {"B": "2"})
+    config(server, "publish", directory / "new.env", "--name", "text.env")
+    assert values(server, "text.env") == {"content": "B=2\n"}
+    config(server, "publish", "--name", "text.env", "--format", "env")
+    assert values(server, "text.env") == {"B": "2"}
 
 
 def test_nacos_sees_a_text_and_keeps_the_format(servers):

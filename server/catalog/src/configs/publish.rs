@@ -382,8 +382,8 @@ pub(super) fn next_version(
     };
     let (format, lapsed_format) = edit.formats();
     let format = format
-        .or(is_file.then_some(ConfigFormat::Text))
-        .or(is_env_file(key.name()).then_some(ConfigFormat::Env));
+        .or(is_env_file(key.name()).then_some(ConfigFormat::Env))
+        .or(is_file.then_some(ConfigFormat::Text));
     let format = format.ok_or_else(|| {
         invalid(format!(
             "the name {key} does not show its format; give one, as with --format text"

@@ -5,11 +5,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use quorate_documents::is_env_file;
 use quorate_documents::json::full_name;
-use quorate_proto::v1::{
-    ConfigChange, ConfigFormat, ConfigPublication, PublishConfigRequest, ServiceKey,
-};
+use quorate_proto::v1::{ConfigChange, ConfigPublication, PublishConfigRequest, ServiceKey};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::json;
 
@@ -38,9 +35,6 @@ pub(crate) struct Push {
     /// Publish the other files although an edited one's document is in a release, and then exit with 8. It replaces no earlier push
     #[arg(long)]
     skip_busy: bool,
-    /// Give the files like prod.env the format env, so that they have keys. Later pushes keep that [default: as before, or text]
-    #[arg(long, hide_short_help = true)]
-    parse_env: bool,
     #[command(flatten)]
     drift: Drift,
     #[command(flatten)]
@@ -91,9 +85,7 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         let base = bases
             .as_ref()
             .and_then(|all| all.get(&full_name(&document)));
-        let format = (given.parse_env && is_env_file(&name)).then_some(ConfigFormat::Env);
         Ok(ConfigPublication {
-            format: format.unwrap_or_default().into(),
             if_version: base.copied().filter(|_| !given.overwrite),
             document: Some(document),
             content: Some(files::read(&path)?),
