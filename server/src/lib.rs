@@ -1,11 +1,10 @@
 //! The `quorate` binary. It composes the server from its front ends, and the command line from its commands.
 //!
 //! - `cli`: parses the command line, and runs the server, a client command or an agent;
-//! - `front_ends`: the list of front ends; `log_targets`: the names that log filters have for the server's modules.
+//! - `front_ends`: the list of front ends.
 
 mod cli;
 mod front_ends;
-mod log_targets;
 #[doc(hidden)]
 pub mod settings_check;
 

@@ -168,17 +168,6 @@ def test_pruning_spares_a_parent_and_what_was_published_since_the_pull(server, t
     assert current(server) == {"other": 1}
 
 
-def test_below_cluster_version_7_each_document_has_its_own_release(servers):
-    server = servers.start("serve", "--max-cluster-version", 6)
-    push(server, a=1, unread=1)
-    for flag in "--prune", "--fail-on-drift":
-        assert "cluster version 7" in push(server, flag, a=2, code=1).stderr
-    server.http("/v1/configs/a.yaml/content?listener=one")
-    push(server, *HELD, a=2, unread=2)
-    push(server, *HELD, a=3, code=1)
-    assert (current(server), releasing(server)) == ({"a": 1, "unread": 2}, {"a.yaml": 50})
-
-
 def test_a_push_follows_the_links_inside_its_directory_and_prunes_nothing_below_the_others(server, tmp_path):
     # As Kubernetes mounts a ConfigMap.
     volume, data = tmp_path / "volume", tmp_path / "volume/..2027_01_04"

@@ -98,11 +98,6 @@ def test_a_gateway_has_the_rights_of_the_service_with_its_name(cli):
     assert all("permission_denied" in done.stderr for done in denied)
 
 
-def test_a_document_waits_for_the_cluster_version(servers):
-    server = servers.start("serve", "--max-cluster-version", "3")
-    assert "need cluster version 4" in server.quorate("gateway", "apply", "-", stdin=EDGE, check=False).stderr
-
-
 def test_all_problems_of_a_document_are_reported_with_their_lines():
     text = """\
 gateway: edge

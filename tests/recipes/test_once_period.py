@@ -2,7 +2,6 @@
 
 import json
 import os
-import struct
 import time
 from datetime import datetime
 
@@ -59,17 +58,6 @@ def test_only_a_period_that_the_previous_firing_completed_gets_a_warning(server,
     server.quorate("put", key, json.dumps(record))
     done = once("skipped", "--period", LONG)
     assert (done.stdout, "is skipped" in done.stderr, "--time-zone" in done.stderr) == ("", True, True)
-
-
-def test_the_local_clock_shows_a_skip_after_a_run_of_an_older_release(server, once, tmp_path):
-    # The first period ends in half an hour. In this zone file, the clocks went forward by an hour in 2001.
-    period, zone = int(time.time()) + 1800, tmp_path / "zone"
-    zone.write_bytes(
-        struct.pack(">4s16x6l lB lBB lBB 4s", b"TZif", 0, 0, 0, 1, 2, 4, 10**9, 1, 0, 0, 0, 3600, 0, 0, b"AAA")
-    )
-    server.quorate("put", f"__quorate/once/older/done/{0:015}", '{"token":1}')
-    assert output(once("older", "--period", period, TZ="UTC")) == ""
-    assert "is skipped" in once("older", "--period", period, TZ=str(zone)).stderr
 
 
 @pytest.mark.parametrize("step", [1, -1])

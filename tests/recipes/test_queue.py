@@ -141,7 +141,7 @@ def test_a_job_that_loses_its_supervisor_takes_no_other_job_with_it_and_orphans_
     until("the orphan has ended", lambda: state(orphan) in ("Z", None))
     until("its item is acknowledged", lambda: result("status", "mixed")["claimed"] == 2)
     os.kill(supervisor, signal.SIGKILL)
-    until("the item is delayed", lambda: result("status", "mixed").get("delayed") == 1)
+    until("the item is delayed", lambda: result("status", "mixed")["delayed"] == 1)
     assert (state(doomed), state(orphan), state(spared)) == (None, None, "S")
 
 

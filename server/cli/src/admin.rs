@@ -95,17 +95,7 @@ pub(super) async fn submit(admin: &mut Admin, what: What, signing: Signing) -> R
         what: Some(what),
         signature: Some(signing.into()),
     };
-    let decided = admin
-        .decide(decision)
-        .await
-        .map_err(|status| match status.kind() {
-            // A release without TLS does not know the kind.
-            Kind::UnknownProbe => ServiceError::unimplemented(
-                "the server's release has no probes over TLS; upgrade it",
-            ),
-            _ => status,
-        });
-    answer(decided).map(drop)
+    answer(admin.decide(decision).await).map(drop)
 }
 
 /// `quorate audit`.
@@ -222,7 +212,7 @@ pub fn answer<T>(result: Result<T, ServiceError>) -> Result<T, Failure> {
             ErrorCode::NotFound => (Exit::NotFound, ""),
             ErrorCode::Unimplemented if status.message().is_empty() => (
                 Exit::Failed,
-                "the server's release does not have this command; upgrade it",
+                "the server does not have this command; check --endpoints",
             ),
             ErrorCode::Unavailable => (
                 Exit::Unavailable,

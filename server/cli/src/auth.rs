@@ -188,10 +188,6 @@ pub(super) fn warn_if_filtered(is_filtered: bool) {
 
 /// Adds a next step and an exit code to etcd's errors, most of which share one gRPC code.
 fn advised(status: &ServiceError) -> Option<Failure> {
-    if status.code() == ErrorCode::Unimplemented {
-        let why = "this server has no users and roles; upgrade every member of the cluster";
-        return Some(Failure::new(Exit::Failed, why));
-    }
     let text = status.message().trim_start_matches("etcdserver: ");
     let Kind::Rejected(EtcdError::Auth(reason)) = status.kind() else {
         return None;

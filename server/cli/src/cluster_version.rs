@@ -1,7 +1,6 @@
 //! `quorate cluster-version`: the progress of a rolling upgrade, and the hold that keeps the way back open.
 
 use clap::{Args, Subcommand};
-use quorate::ErrorCode;
 use quorate_proto::v1::{ClusterVersionRequest, HoldClusterVersionRequest};
 use quorate_server_admin::Admin;
 
@@ -38,26 +37,14 @@ enum Change {
 pub(super) async fn run(arguments: ClusterVersionArguments) -> Ending {
     let ClusterVersionArguments { change, connection } = arguments;
     let query = |channel: Admin| async move {
-        let (response, if_unimplemented) = match change {
-            None => (
-                channel.cluster_version(ClusterVersionRequest {}).await,
-                "its release lacks this command, so the cluster version is 1",
-            ),
+        match change {
+            None => channel.cluster_version(ClusterVersionRequest {}).await,
             Some(change) => {
                 let hold = change == Change::Hold;
-                (
-                    channel
-                        .hold_cluster_version(HoldClusterVersionRequest { hold })
-                        .await,
-                    "its release has no holds; upgrade one member first and make it the leader, or set \
-                     QUORATE_MAX_CLUSTER_VERSION",
-                )
+                let request = HoldClusterVersionRequest { hold };
+                channel.hold_cluster_version(request).await
             }
-        };
-        response.map_err(|status| match status.code() {
-            ErrorCode::Unimplemented => status.with_message(if_unimplemented),
-            _ => status,
-        })
+        }
     };
     let response = first(&connection, connection.request_timeout, query).await?;
     let rows = response.members.into_iter().map(|member| {

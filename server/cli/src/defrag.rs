@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::output::Printer;
 use super::reach::connect;
-use super::survey::{file_bytes, member_statuses};
+use super::survey::member_statuses;
 use super::{Connection, Ending, progress};
 
 pub(super) const EXAMPLES: &str = "\
@@ -90,6 +90,6 @@ async fn file_size(
     let id = status.header.unwrap_or_default().member_id;
     let members = member_statuses(channel.clone(), timeout / 2).await;
     let own = members.iter().flatten().find(|member| member.id == id);
-    let reported = own.and_then(|own| file_bytes(own.report.as_ref()?));
+    let reported = own.and_then(|own| Some(own.report.as_ref()?.file_disk_bytes));
     Ok(reported.unwrap_or(status.db_size.unsigned_abs()))
 }

@@ -2,12 +2,11 @@
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use quorate_proto::v1::{DecisionsRequest, DeregisterRequest, InstanceOwner, InstanceStory};
+use quorate_proto::v1::{DeregisterRequest, InstanceOwner, InstanceStory};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
-use super::admin::{answer, reach};
 use super::output::Printer;
 use super::registry_calls::{call, explain, key};
 use super::{Connection, Ending};
@@ -41,7 +40,8 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
     let (connection, service) = (&arguments.connection, &arguments.service);
     let targets = find(&arguments).await?;
     // Checked first, so that an address is removed as a whole or not at all.
-    if let Some(id) = first_persistent(connection, &targets).await? {
+    let is_persistent = |target: &&InstanceStory| target.owner() == InstanceOwner::Persistent;
+    if let Some(InstanceStory { id, .. }) = targets.iter().find(is_persistent) {
         return Err(Failure::new(
             Exit::Failed,
             format!(
@@ -62,10 +62,7 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
         rows.push(vec![service.as_str().into(), id.into(), address.into()]);
     }
     Printer::new(connection.output).rows(&["service", "id", "address"], rows)?;
-    // A server of an earlier release names only the newest instance at an address.
-    let may_be_partial =
-        targets[0].owner() == InstanceOwner::Unspecified && targets[0].id != arguments.instance;
-    if may_be_partial || targets.len() >= MAX_STORIES {
+    if targets.len() >= MAX_STORIES {
         warn("more instances may have this address; run the command again");
     }
     let is_session = |target: &InstanceStory| target.owner() == InstanceOwner::Session;
@@ -115,27 +112,4 @@ async fn find(arguments: &DeregisterArguments) -> Result<Vec<InstanceStory>, Fai
         ));
     }
     Ok(found)
-}
-
-async fn first_persistent<'a>(
-    connection: &Connection,
-    targets: &'a [InstanceStory],
-) -> Result<Option<&'a str>, Failure> {
-    // A server of an earlier release neither names the owner nor rejects the removal.
-    let mut definitions = Vec::new();
-    if targets
-        .iter()
-        .any(|target| target.owner() == InstanceOwner::Unspecified)
-    {
-        let (admin, _) = reach(connection).await?;
-        definitions = answer(admin.decisions(DecisionsRequest {}).await)?.instances;
-    }
-    let found = targets.iter().find(|target| {
-        target.owner() == InstanceOwner::Persistent
-            || definitions.iter().any(|one| {
-                one.service == target.service
-                    && one.instance.as_ref().is_some_and(|one| one.id == target.id)
-            })
-    });
-    Ok(found.map(|target| &*target.id))
 }

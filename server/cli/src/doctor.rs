@@ -79,7 +79,7 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
             findings.extend(check_documents(&documents));
             notes.extend(note_outdated_grays(&documents));
         }
-        // An older server has no documents, and the other checks report a server's trouble.
+        // etcd has no documents, and the other checks report a server's trouble.
         Ok(Err(_)) => {}
         Err(_) => warn("documents were not checked: no list in time"),
     }

@@ -303,10 +303,7 @@ impl Cluster {
 
     /// Prints the members, and what their number risks.
     async fn print(&self) -> Result<(), Failure> {
-        // An older server names its last leader even without a quorum, unless the request requires one.
-        let status = self
-            .channel
-            .status(reach::requiring_leader(StatusRequest {}));
+        let status = self.channel.status(StatusRequest {});
         let (status, seen) = tokio::join!(
             timeout(self.timeout, status),
             member_statuses(self.channel.clone(), self.timeout / 2)

@@ -137,7 +137,7 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
     Ok(0.into())
 }
 
-/// Whether it is certain that no registered instance matches. Servers of an earlier release do not count matches.
+/// Whether no registered instance matches.
 async fn matches_nothing(
     connection: &Connection,
     target: &OverrideTarget,

@@ -71,7 +71,7 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, ServiceError>>
         };
         let error = match tokio::time::timeout(timeout, asked).await {
             Ok(Ok(answer)) => return Ok(answer),
-            // The response of older releases to a service that the port does not have.
+            // The response to a service that the port does not have.
             Ok(Err(error)) if error.message().is_empty() => error.with_message("not a client port"),
             Ok(Err(error)) => error,
             Err(_) => ServiceError::deadline_exceeded(format!("no response within {timeout:?}")),
@@ -91,12 +91,6 @@ pub(super) async fn try_each<T, Answer: Future<Output = Result<T, ServiceError>>
         // Every member of a standby would say the same.
         if error.is(EtcdError::Standby) {
             let error = Error::new(ErrorCode::FailedPrecondition, error.message());
-            return Err(at_once(rejected_by(endpoint, &error)));
-        }
-        if error.is(EtcdError::UnlistedDocument) {
-            let why = "the leader's release is too old for this change; make an upgraded member the leader with \
-                       'quorate member lead NAME', and try again";
-            let error = Error::new(ErrorCode::FailedPrecondition, why);
             return Err(at_once(rejected_by(endpoint, &error)));
         }
         if unanswered.leaderless.is_some() {

@@ -45,13 +45,7 @@ pub(super) async fn explain(
         owned_only: false,
     };
     let send = |client: Admin| client.explain(request.clone());
-    let mut response = call(connection, send).await?;
-    // Servers of an earlier release leave the id out.
-    for story in response.stories.iter_mut().filter(|one| one.id.is_empty()) {
-        let id = story.instance.as_ref().map_or(instance, |one| &one.id);
-        story.id = id.to_owned();
-    }
-    Ok(response)
+    call(connection, send).await
 }
 
 /// A service as consumers see it.

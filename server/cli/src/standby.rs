@@ -173,8 +173,7 @@ async fn reach(
         }
         found => found?,
     };
-    let unsupported =
-        "the server cannot be a standby (unimplemented): it is etcd or an older release of Quorate";
+    let unsupported = "the server cannot be a standby (unimplemented): it is not Quorate";
     found.ok_or_else(|| Failure::new(Exit::Failed, unsupported))
 }
 

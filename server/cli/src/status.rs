@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use self::edges::Edges;
 use super::output::Format;
-use super::survey::{Direct, Survey, file_bytes, survey};
+use super::survey::{Direct, Survey, survey};
 use super::{Context, Ending};
 
 pub(super) const EXAMPLES: &str = "\
@@ -219,7 +219,7 @@ fn endpoint_json(endpoint: &ServerStatus, survey: &Survey, edges: &Edges) -> Val
         "leader": info.map(|info| format!("{:x}", info.leader)),
         "term": info.map(|info| info.term),
         "revision": info.map(|info| info.revision),
-        "bytes": report.and_then(file_bytes).or(info.map(|info| info.db_size)),
+        "bytes": report.map(|report| report.file_disk_bytes).or(info.map(|info| info.db_size)),
         "error": error,
         "quorate_version": report.map(|report| &report.version),
         "commit": report.and_then(|report| report.commit.as_ref()),
@@ -272,7 +272,7 @@ fn member_json(cluster: &ClusterView, member: &MemberView) -> Value {
         "revision": status.map(|status| status.header.unwrap_or_default().revision),
         "lag": cluster.lag(member),
         "catch_up": catch_up::of(cluster, member).map(catch_up::fields),
-        "bytes": member.report.as_ref().and_then(file_bytes).or(status.map(|status| status.db_size.unsigned_abs())),
+        "bytes": member.report.as_ref().map(|report| report.file_disk_bytes).or(status.map(|status| status.db_size.unsigned_abs())),
         "used_bytes": member.usage().map(|(used, _)| used),
         "quota_bytes": member.usage().map(|(_, quota)| quota),
         "alarms": member.alarms,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate::{ErrorCode, ServerStatus};
 use quorate_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest};
-use quorate_proto::v1::{ClusterStatusRequest, MemberReport, MemberStatus};
+use quorate_proto::v1::{ClusterStatusRequest, MemberStatus};
 use quorate_server_admin::Admin;
 use quorate_server_base::address;
 use quorate_server_base::failure::Failure;
@@ -157,13 +157,6 @@ async fn observe(
     })
 }
 
-/// The disk space of a member's store file. An older release reports only its length, or only `dbSize`.
-pub(super) fn file_bytes(report: &MemberReport) -> Option<u64> {
-    [report.file_disk_bytes, report.file_bytes]
-        .into_iter()
-        .find(|bytes| *bytes > 0)
-}
-
 fn body<T>(result: Result<T, ServiceError>) -> Result<T, String> {
     result.map_err(|status| {
         quorate_server_base::dial::readable(status.into())
@@ -172,7 +165,7 @@ fn body<T>(result: Result<T, ServiceError>) -> Result<T, String> {
     })
 }
 
-/// The members as one server sees them; `None` if it does not report that within `timeout`, like etcd and older releases.
+/// The members as one server sees them; `None` if it does not report that within `timeout`, like etcd.
 pub(super) async fn member_statuses(
     channel: Admin,
     timeout: Duration,

@@ -246,7 +246,7 @@ async fn get(server: &Server, name: String, detail: bool) -> Ending {
     Ok(0.into())
 }
 
-/// Empty for a local user, and from a server without single sign-on.
+/// Empty for a local user, and from etcd.
 async fn external(server: &Server, name: &str) -> Result<ExternalUser, Failure> {
     let user = name.to_owned();
     let reading = async {
@@ -315,8 +315,8 @@ pub(super) fn password_in(path: &Path) -> Result<String, String> {
         .then(|| quorate_server_config::open(path).and_then(text::secret));
     if !password.is_empty() && whole.is_some_and(|whole| whole.as_ref() != Ok(&password)) {
         warn(format!(
-            "the password is only the first line of {}; a login with this file sends the other lines too, which etcd and \
-             servers before 0.3.0 reject",
+            "the password is only the first line of {}; a login with this file sends the other lines too, and fails, so \
+             remove them",
             path.display()
         ));
     }

@@ -137,7 +137,6 @@ async fn get(channel: Admin, path: &str) -> Result<XdsClients, String> {
     let (status, body) = response.map_err(|error| error.to_string())?;
     match status {
         StatusCode::OK => serde_json::from_slice(&body).map_err(|error| error.to_string()),
-        StatusCode::NOT_FOUND => Err("its release has no xDS server; upgrade it".to_owned()),
         status => {
             let error: Value = serde_json::from_slice(&body).unwrap_or_default();
             Err(error["message"]

@@ -242,10 +242,10 @@ fn standby(cluster: &ClusterView) -> Option<Finding> {
 
 fn versions(cluster: &ClusterView) -> Option<Finding> {
     let mut by_version: BTreeMap<&str, Vec<&MemberView>> = BTreeMap::new();
-    for member in cluster.members.iter().filter(|member| member.is_up) {
-        let report = member.report.as_ref();
-        let version = report.map_or("an older release", |report| &report.version);
-        by_version.entry(version).or_default().push(member);
+    for member in &cluster.members {
+        if let Some(report) = &member.report {
+            by_version.entry(&report.version).or_default().push(member);
+        }
     }
     let groups = by_version.into_iter();
     let groups = groups.map(|(version, members)| format!("{version} on {}", labels(members)));
@@ -421,7 +421,7 @@ fn no_report(member: &MemberView) -> Option<Finding> {
         warning(
             "not_checked",
             "sent no report, so its disk, clock and compaction were not checked",
-            "upgrade it: older releases and etcd send none",
+            "run this again with a longer --request-timeout; etcd sends no reports",
         )
     })
 }

@@ -45,7 +45,7 @@ pub fn note_outdated_grays(documents: &[ConfigDocument]) -> Option<Note> {
         remark: format!(
             "the listeners of a Nacos beta or tag do not get the newer main version of these documents: {listed}"
         ),
-        advice: "stop each finished one, through Nacos's API or with 'quorate config abort'; publishing its content ends it only with --protocol-rules legacy",
+        advice: "stop each finished one, through Nacos's API or with 'quorate config abort'",
     })
 }
 

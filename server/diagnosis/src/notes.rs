@@ -18,17 +18,6 @@ pub struct Note {
     pub advice: &'static str,
 }
 
-impl Note {
-    /// A member also logs this one at its start.
-    pub fn default_protocol_rules() -> Self {
-        Self {
-            code: "protocol_rules_default",
-            remark: "Consul's or Nacos's API is served by the default rules, which differ from the real server's".to_owned(),
-            advice: "give every member --protocol-rules exact to behave as that server does, or current to keep these rules",
-        }
-    }
-}
-
 impl ClusterView {
     pub fn notes(&self) -> Vec<Note> {
         let reports = self
@@ -54,27 +43,6 @@ impl ClusterView {
                     .to_owned(),
                 advice: "set --oidc-user-claim to oid, or add the optional claim xms_edov and set --oidc-require-verified-email",
             });
-        }
-        let mut rules = reports.iter().filter_map(|(_, report)| {
-            Some((
-                report.has_current_protocol_rules?,
-                report.has_exact_protocol_rules,
-            ))
-        });
-        let first = rules.next();
-        if rules.any(|other| Some(other) != first) {
-            notes.push(Note {
-                code: "protocol_rules_differ",
-                remark: "the members serve Consul's and Nacos's clients by different rules"
-                    .to_owned(),
-                advice: "give every member the same --protocol-rules",
-            });
-        }
-        if reports
-            .iter()
-            .any(|(_, report)| report.has_unchosen_protocol_rules)
-        {
-            notes.push(Note::default_protocol_rules());
         }
         notes.extend(unserved_routes(reports.iter().map(|(_, report)| *report)));
         for (member, report) in reports {

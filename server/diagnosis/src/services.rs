@@ -9,7 +9,6 @@ use super::checks::{Finding, warning};
 
 const MAX_FINDINGS: usize = 20;
 
-/// None from a server of an earlier release, which reports no capacity.
 pub fn problems_of(service: &ServiceSummary) -> Vec<Problem> {
     let capacity = service.capacity.as_ref();
     capacity.map_or_else(Vec::new, |one| {

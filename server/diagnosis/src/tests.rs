@@ -184,7 +184,7 @@ fn a_fault_of_one_member_has_its_finding_and_no_other() {
             report(m).listeners[0].beyond_loopback = false;
         }),
         ("mixed_versions", |m| report(m).version = "1.1.0".into()),
-        ("mixed_versions not_checked", |m| m.report = None),
+        ("not_checked", |m| m.report = None),
     ];
     for (number, (expected, fault)) in cases.iter().enumerate() {
         let mut cluster = healthy(3);

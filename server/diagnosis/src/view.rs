@@ -17,7 +17,7 @@ pub struct Observation {
     pub status: StatusResponse,
     /// Whether it completed a linearizable read.
     pub has_quorum: bool,
-    /// From an older server they have neither a response nor an error.
+    /// From etcd, they have neither a response nor an error.
     pub members: Vec<MemberStatus>,
 }
 
@@ -59,7 +59,7 @@ pub struct MemberView {
     /// Whether it responded to the observer or to another member.
     pub is_up: bool,
     pub status: Option<StatusResponse>,
-    /// Absent for a member of an older release, too.
+    /// Absent for a member that is down, and for etcd.
     pub report: Option<MemberReport>,
     /// The kinds of its alarms, such as `NOSPACE`.
     pub alarms: Vec<String>,
@@ -180,12 +180,7 @@ impl MemberView {
             Some((probe.address.as_str(), &seen.status))
         });
         let relayed = || observations.iter().filter_map(|seen| seen.member(id));
-        // Its own report comes first: a member of an older release relays only the fields that it knows.
-        let own = observations.iter().filter(|seen| is_it(seen));
-        let own = own.filter_map(|seen| seen.member(id));
-        let report = own
-            .chain(relayed())
-            .find_map(|member| member.report.clone());
+        let report = relayed().find_map(|member| member.report.clone());
         let relayed_status = report.as_ref().and_then(|report| report.status.clone());
         let peer_errors = observations.iter().filter_map(|seen| {
             let error = &seen.member(id).filter(|one| !one.error.is_empty())?.error;
@@ -286,8 +281,8 @@ mod tests {
 
     use super::*;
 
-    /// The response of a server from a release without reports, in a cluster of members 1 to 3.
-    fn older(at: u64, cluster_id: u64, member_id: u64, leader: u64, has_quorum: bool) -> Probe {
+    /// The response of etcd, which has no reports, in a cluster of members 1 to 3.
+    fn etcd(at: u64, cluster_id: u64, member_id: u64, leader: u64, has_quorum: bool) -> Probe {
         let members = (1..=3).map(|id| MemberStatus {
             id,
             name: format!("m{id}"),
@@ -318,11 +313,11 @@ mod tests {
     }
 
     #[test]
-    fn older_members_are_known_from_their_client_addresses() {
+    fn etcds_members_are_known_from_their_client_addresses() {
         let probes = [
-            older(1, 7, 1, 1, false),
-            older(2, 7, 2, 2, true),
-            older(3, 8, 3, 3, true),
+            etcd(1, 7, 1, 1, false),
+            etcd(2, 7, 2, 2, true),
+            etcd(3, 8, 3, 3, true),
         ];
         let cluster = &ClusterView::all(&probes)[0];
         assert_eq!((cluster.has_quorum, cluster.leader), (true, Some(2)));
@@ -342,21 +337,8 @@ mod tests {
     }
 
     #[test]
-    fn a_member_s_own_report_wins_over_a_relayed_one() {
-        let mut probes = [older(1, 7, 1, 2, true), older(2, 7, 2, 2, true)];
-        for (probe, commit) in probes.iter_mut().zip([Some("abc1234".to_owned()), None]) {
-            probe.result.as_mut().unwrap().members[0].report = Some(MemberReport {
-                commit,
-                ..MemberReport::default()
-            });
-        }
-        let report = ClusterView::all(&probes)[0].members[0].report.clone();
-        assert_eq!(report.unwrap().commit.as_deref(), Some("abc1234"));
-    }
-
-    #[test]
     fn a_remembered_leader_does_not_count_without_a_quorum() {
-        let cluster = &ClusterView::all(&[older(1, 7, 1, 3, false)])[0];
+        let cluster = &ClusterView::all(&[etcd(1, 7, 1, 3, false)])[0];
         assert_eq!(cluster.leader, None);
         assert_eq!(cluster.voters_summary(), "1 of 3 voters up, 2 needed");
     }

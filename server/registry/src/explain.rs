@@ -58,10 +58,6 @@ impl Plane {
         }
         for (key, stories) in &mut by_service {
             for story in stories {
-                // A replica of an earlier release leaves the id out.
-                if let Some(instance) = &story.instance {
-                    story.id.clone_from(&instance.id);
-                }
                 if self.persistent.definition(key, &story.id).is_some() {
                     story.set_owner(InstanceOwner::Persistent);
                 }

@@ -92,17 +92,7 @@ impl Plane {
                 let key = convert::service_key(theirs.service.as_ref());
                 // A complete replica's own counts are those of the views that it serves.
                 let is_whole = key.is_ok_and(|key| !lacking.contains(&key.slot().number()));
-                // A server of an earlier release counts overridden instances as up, and nothing as matching.
-                let rank = |one: &v1::ServiceSummary| {
-                    (
-                        one.instances,
-                        one.copies,
-                        one.matching,
-                        one.out_of_service,
-                        one.up,
-                        one.capacity.is_some(),
-                    )
-                };
+                let rank = |one: &v1::ServiceSummary| (one.instances, one.copies, one.up);
                 let known = all.entry(name(&theirs)).or_default();
                 if known.service.is_none() || (!is_whole && rank(&theirs) > rank(known)) {
                     *known = v1::ServiceSummary {

@@ -405,10 +405,6 @@ impl Server {
         {
             tracing::warn!("{warning}");
         }
-        if self.member.has_unchosen_protocol_rules() {
-            let note = quorate_server_diagnosis::Note::default_protocol_rules();
-            tracing::info!("{}; {}", note.remark, note.advice);
-        }
         for (port, addresses) in config.front_end_ports.iter().zip(&addresses.front_ends) {
             if !addresses.is_empty() {
                 tracing::info!(?addresses, "listening for {}", port.purpose);

@@ -29,7 +29,7 @@ use quorate_server_serve::log_output::LogOutput;
 use quorate_server_serve::logging;
 
 use self::line::Line;
-use crate::{front_ends, log_targets};
+use crate::front_ends;
 
 /// A service registry and coordination server, compatible with the etcd v3 gRPC API
 #[derive(Debug, Parser)]
@@ -233,7 +233,7 @@ fn run_server(arguments: ServeArguments, mut warnings: Vec<String>, run: Run) ->
         let output = Arc::new(output.map_err(no_resources)?);
         logging::start(
             config.log_format,
-            &log_targets::translate(&config.log_level),
+            &config.log_level,
             config.from_etcd,
             Arc::clone(&output),
         );

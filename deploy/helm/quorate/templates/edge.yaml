@@ -116,12 +116,6 @@ spec:
               hostPort: {{ index . 1 }}
               {{- end }}
             {{- end }}
-          # An image of an earlier release responds only once it has reached a member, and a restart does not help it to.
-          startupProbe:
-            httpGet: {path: /livez, port: client, scheme: {{ upper $scheme }}}
-            periodSeconds: 1
-            timeoutSeconds: 5
-            failureThreshold: 1000000
           readinessProbe:
             httpGet: {path: /readyz, port: client, scheme: {{ upper $scheme }}}
             periodSeconds: 2

@@ -274,16 +274,16 @@ fn print(connection: &Connection, certificates: Vec<IssuedCertificate>) -> Resul
 pub(super) async fn reach(
     connection: &Connection,
 ) -> Result<(Admin, TrustBundleResponse), Failure> {
-    let (server, bundle) = first(connection, connection.request_timeout, |channel: Admin| async move {
-        match channel.trust_bundle(v1::TrustBundleRequest {}).await {
-            Err(status) if status.code() == ErrorCode::Unimplemented => {
-                let why = "the server has no CA; it needs a newer release of Quorate, started with --secure";
-                Ok((channel, Err(ServiceError::failed_precondition(why))))
+    let (server, bundle) = first(
+        connection,
+        connection.request_timeout,
+        |channel: Admin| async move {
+            match channel.trust_bundle(v1::TrustBundleRequest {}).await {
+                Err(status) if status.code() != ErrorCode::FailedPrecondition => Err(status),
+                bundle => Ok((channel, bundle)),
             }
-            Err(status) if status.code() != ErrorCode::FailedPrecondition => Err(status),
-            bundle => Ok((channel, bundle)),
-        }
-    })
+        },
+    )
     .await?;
     Ok((server, answer(bundle)?))
 }

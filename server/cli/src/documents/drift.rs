@@ -6,7 +6,6 @@ use quorate_documents::state::{active_release, candidate, number};
 use quorate_proto::v1::{ConfigDeletion, PublishConfigRequest, Signature};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
-use quorate_server_base::version::RELEASE_GROUPS;
 
 use super::directory::{Bases, content};
 use super::files;
@@ -46,25 +45,10 @@ impl Drift {
         (pulled, unfollowed): (Option<(&Bases, bool)>, &[String]),
         options: &Options,
     ) -> Result<Option<Failure>, Failure> {
-        let is_asked = self.prune || self.fail_on_drift;
-        if !is_asked && !options.dry_run {
+        if !(self.prune || self.fail_on_drift || options.dry_run) {
             return Ok(None);
         }
         let listed = listing(context).await?;
-        if !listed.tracks_pushes {
-            let need = format!("cluster version {RELEASE_GROUPS}; see 'quorate cluster-version'");
-            if is_asked {
-                return Err(Failure::new(
-                    Exit::Failed,
-                    format!("--prune and --fail-on-drift need {need}"),
-                ));
-            }
-            if pulled.is_none() {
-                warn(format!(
-                    "finding the edits that were made elsewhere needs {need}"
-                ));
-            }
-        }
         // The server then rejects a change that comes after this survey.
         let pins = self.fail_on_drift && !options.draft;
         let own = request

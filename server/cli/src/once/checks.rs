@@ -4,7 +4,6 @@
 
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, Local};
 use quorate::kv::RangeOptions;
 use quorate::lock::LockGuard;
 use quorate::{Client, Error};
@@ -85,14 +84,10 @@ impl Firing<'_> {
         let (scheduled, length) = (self.scheduled(), self.period.length);
         let record = self.client.get(self.started_key()).await?;
         let record = record.and_then(|kv| serde_json::from_slice::<Started>(&kv.value).ok());
-        let is_skipped = match record.filter(|record| record.time == millis(scheduled)) {
-            Some(record) => {
-                let age = self.now.duration_since(from_millis(record.started));
-                age.is_ok_and(|age| age >= length - (length / 2).min(2 * CLOCK_CHANGE))
-            }
-            // Older releases record no start.
-            None => previous_local_firing(self.now, length).is_some_and(|at| at >= scheduled),
-        };
+        let is_skipped = record
+            .filter(|record| record.time == millis(scheduled))
+            .and_then(|record| self.now.duration_since(from_millis(record.started)).ok())
+            .is_some_and(|age| age >= length - (length / 2).min(2 * CLOCK_CHANGE));
         Ok(is_skipped.then(|| {
             format!(
                 "is skipped: an earlier firing has already completed the period that began at {}; if the schedule \
@@ -128,12 +123,4 @@ impl Firing<'_> {
         }
         Ok(None)
     }
-}
-
-/// The time at which this host's clock showed `length` less than it does `now`.
-fn previous_local_firing(now: SystemTime, length: Duration) -> Option<SystemTime> {
-    let length = chrono::TimeDelta::from_std(length).ok()?;
-    let local = DateTime::<Local>::from(now).naive_local();
-    let previous = local.checked_sub_signed(length)?.and_local_timezone(Local);
-    previous.earliest().map(SystemTime::from)
 }

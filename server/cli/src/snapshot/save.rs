@@ -54,7 +54,6 @@ pub(super) async fn save(
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
     progress::during(|| work::describe("saving", latest.get()), receiving).await?;
-    // Here and not on the server, which may be an older release.
     if format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
         unfinished = unfinished.converted().await?;
     }

@@ -25,7 +25,7 @@ const COLUMNS: [&str; 9] = [
     "instances",
 ];
 
-/// The lists of the endpoints that have returned one, with their clusters' IDs. etcd and older releases have none.
+/// The lists of the endpoints that have returned one, with their clusters' IDs. etcd has none.
 pub(super) struct Edges(Vec<(u64, EdgeList)>);
 
 impl Edges {

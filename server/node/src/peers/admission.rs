@@ -9,8 +9,8 @@ use quorate_raft::LogHistory;
 use quorate_server_base::peer_client::client;
 use quorate_server_data_dir::{Mark, Marks};
 use tokio::sync::{Notify, watch};
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Code, Status};
 
 use super::Party;
 use super::ledger::{Finding, Ledger};
@@ -119,7 +119,7 @@ impl Admission {
         ledger.lock().send(peer, log.durable_records())
     }
 
-    /// Records the mark of a peer's message. Older releases send none.
+    /// Records the mark of a peer's message.
     pub(super) fn note(&self, peer: u64, mark: Option<LogMark>) {
         if mark.is_some_and(|mark| self.local().1.lock().receive(peer, mark)) {
             self.met.notify_one();
@@ -142,12 +142,8 @@ impl Admission {
         peer: u64,
         channel: Channel,
     ) -> Result<Option<&'static str>, Status> {
-        let theirs = match client(channel).compare_history(self.describe(peer)).await {
-            Ok(response) => response.into_inner(),
-            // An older release.
-            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-            Err(status) => return Err(status),
-        };
+        let response = client(channel).compare_history(self.describe(peer)).await;
+        let theirs = response?.into_inner();
         self.judge(peer, &theirs, self.conflicts_with(&theirs))
     }
 

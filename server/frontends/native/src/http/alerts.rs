@@ -186,7 +186,7 @@ async fn test_alert(
 
 /// Lists the alerts that are firing or have resolved.
 ///
-/// The cluster keeps 1,000 resolved alerts, from cluster version 5 on. Needs no quorum.
+/// The cluster keeps 1,000 resolved alerts. Needs no quorum.
 #[utoipa::path(get, path = "/v1/alerts/history", params(HistoryParameters),
     responses((status = 200, body = AlertHistory)))]
 async fn list_alert_history(
@@ -238,8 +238,7 @@ async fn list_silences(
 
 /// Sets a silence.
 ///
-/// Replaces one with the same namespace, service and alert. Needs the right `operate` on every service that it covers,
-/// and cluster version 5.
+/// Replaces one with the same namespace, service and alert. Needs the right `operate` on every service that it covers.
 #[utoipa::path(post, path = "/v1/alerts/silences", request_body = SilenceRequest,
     responses((status = 200, body = SilenceDocument)))]
 async fn set_silence(

@@ -81,7 +81,7 @@ async fn register_instance(
     Known(caller): Known,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
-    Given(body): Given<registration::Body>,
+    Given(body): Given<fields::Fields>,
 ) -> Result<Json<Registered>, HttpError> {
     let registered = api
         .registry

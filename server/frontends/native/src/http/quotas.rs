@@ -139,7 +139,7 @@ async fn list_quotas(
 
 /// Creates or changes a quota.
 ///
-/// Needs the role `root`, and cluster version 5.
+/// Needs the role `root`.
 #[utoipa::path(post, path = "/v1/quotas", request_body = QuotaChange, responses((status = 200, body = QuotaChanged)))]
 async fn set_quota(
     State(service): State<Service>,

@@ -6,8 +6,6 @@ use std::time::Duration;
 use quorate_proto::v1;
 use quorate_types::instance::DEFAULT_WEIGHT;
 use quorate_types::{Error, ErrorCode, InstanceStatus, input};
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
@@ -25,7 +23,7 @@ const FIELDS: [&str; 10] = [
 #[serde(deny_unknown_fields)]
 #[expect(
     dead_code,
-    reason = "only a schema: `Body` reads more spellings than serde would"
+    reason = "only a schema: `instance` reads more spellings than serde would"
 )]
 pub(super) struct Registration {
     /// If given, must match the ID in the path.
@@ -53,31 +51,8 @@ pub(super) struct Registration {
     revision: Option<u64>,
 }
 
-/// The fields of a registration. Released clients may send them as an array, in the order of [`FIELDS`] without `ttl`.
-pub(super) struct Body(Fields);
-
-impl<'de> Deserialize<'de> for Body {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let body = <&RawValue>::deserialize(deserializer)?.get();
-        if !body.starts_with('[') {
-            let fields = serde_json::from_str(body);
-            return fields.map(Self).map_err(D::Error::custom);
-        }
-        let values: Vec<Option<Box<RawValue>>> =
-            serde_json::from_str(body).map_err(D::Error::custom)?;
-        let is_list_of_instances = body[1..].trim_start().starts_with('{');
-        if is_list_of_instances || values.len() >= FIELDS.len() {
-            return Err(D::Error::custom("expected an object, not an array"));
-        }
-        let names = FIELDS.into_iter().filter(|name| *name != "ttl");
-        let fields = names.zip(values);
-        let fields = fields.filter_map(|(name, value)| Some((name.to_owned(), value?)));
-        Ok(Self(Fields(fields.collect())))
-    }
-}
-
 /// The instance that a body describes. Its address is the `id` from the path, unless the body has one.
-pub(super) fn instance(id: String, Body(body): &Body) -> Result<v1::Instance, Error> {
+pub(super) fn instance(id: String, body: &Fields) -> Result<v1::Instance, Error> {
     let mut values = BTreeMap::new();
     for (name, value) in &body.0 {
         let field = FIELDS.into_iter().find(|field| input::is_name(name, field));
@@ -154,21 +129,4 @@ fn metadata(value: &RawValue) -> Result<BTreeMap<String, String>, Error> {
 
 fn invalid(message: String) -> Error {
     Error::new(ErrorCode::InvalidArgument, message)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_array_has_the_fields_in_order() {
-        let read = |json| instance("a".to_owned(), &serde_json::from_str(json).unwrap()).unwrap();
-        assert_eq!(
-            read(r#" [null, "h:1", 3, "z", "v", {"k": "x"}, "down", 5000, 7]"#),
-            read(
-                r#"{"address": "h:1", "weight": 3, "zone": "z", "version": "v", "metadata": {"k": "x"},
-                    "status": "down", "ttl_ms": 5000}"#
-            ),
-        );
-    }
 }

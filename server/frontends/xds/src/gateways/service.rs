@@ -5,7 +5,6 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::Catalog;
 use quorate_server_service::{ALL_NAMESPACES, Caller, Permitted, Service, Trusted};
 use quorate_types::{Error, ServiceKey};
@@ -112,7 +111,6 @@ async fn change<T>(
 ) -> Result<T, ServiceError> {
     user.require(key, ServiceRight::Operate)
         .map_err(from_error)?;
-    user.require_version(version::GATEWAYS, "gateways").await?;
     let Author { by, why } = author.unwrap_or_default();
     let signature = v1::Signature {
         by,

@@ -1,6 +1,5 @@
 //! Load reports (LRS): the calls of xDS clients, added to the call graph as an SDK's are. They have no latencies.
 
-use quorate_server_base::version;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -168,10 +167,9 @@ fn edge(
     } = &reporter.profile;
     let may_be_rejected = attribution::hides_refusals(policy, *dialect, caller.as_deref());
     counts.maybe_rejected = if may_be_rejected { counts.fail } else { 0 };
-    // The judge checks such errors against the providers' counts of rejections, but an older member's judge does not. A
-    // sidecar reports no counts; it marks each rejection with a metric. Calls without a route count in no rollout.
-    let is_checked = user.cluster_version() >= version::POLICY_EXTENSIONS
-        && state.is_some_and(|it| reporter.counts_metrics || !it.has_sidecar);
+    // The judge checks such errors against the providers' counts of rejections. A sidecar reports no counts; it marks
+    // each rejection with a metric. Calls without a route count in no rollout.
+    let is_checked = state.is_some_and(|it| reporter.counts_metrics || !it.has_sidecar);
     let is_unfit = may_be_rejected && !is_checked;
     Some(EdgeTraffic {
         route: if is_unfit { "" } else { route }.to_owned(),

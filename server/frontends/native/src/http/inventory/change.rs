@@ -104,7 +104,8 @@ impl ChangeEffect {
     fn of(mut all: Vec<v1::RegistryEffect>) -> Self {
         let is_unserved =
             |one: &v1::RegistryEffect| one.serving_before > 0 && one.serving_after == 0;
-        let is_uncallable = |one: &v1::RegistryEffect| matches!(callable(one), (1.., 0));
+        let is_uncallable =
+            |one: &v1::RegistryEffect| one.callable_before() > 0 && one.callable_after() == 0;
         all.sort_by_key(|one| (!is_uncallable(one), !is_unserved(one)));
         let service = |one: &v1::RegistryEffect| {
             let v1::ServiceKey { namespace, name } = one.service.clone().unwrap_or_default();
@@ -131,15 +132,8 @@ impl EffectCounts {
             matching: self.matching + other.matching,
             serving_before: self.serving_before + other.serving_before,
             serving_after: self.serving_after + other.serving_after,
-            callable_before: self.callable_before + callable(other).0,
-            callable_after: self.callable_after + callable(other).1,
+            callable_before: self.callable_before + other.callable_before(),
+            callable_after: self.callable_after + other.callable_after(),
         }
     }
-}
-
-/// The numbers of callable instances before and after the change. A data node of an earlier release counts only the
-/// serving instances.
-fn callable(effect: &v1::RegistryEffect) -> (u32, u32) {
-    let counted = effect.callable_before.zip(effect.callable_after);
-    counted.unwrap_or((effect.serving_before, effect.serving_after))
 }

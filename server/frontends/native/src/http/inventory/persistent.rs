@@ -48,7 +48,7 @@ struct Parameters {
 struct PersistentInstance {
     /// The servers ignore its TTL, and with a probe also its status.
     #[schema(value_type = Registration)]
-    instance: registration::Body,
+    instance: fields::Fields,
     /// Without one, the instance is always up.
     probe: Option<ProbeRequest>,
 }

@@ -58,6 +58,7 @@ async fn an_error_names_the_field_and_the_cause() {
         (r#"{"ttl_ms": 0.5}"#, "TTL must be"),
         (r#"{"weight": 1, "Weight": 2}"#, "duplicate field `weight`"),
         (r#"[{"weight": 1}]"#, "not an array"),
+        (r#"[null, "h:1", 3]"#, "not an array"),
     ] {
         let (status, error) = ask(&routes, Method::PUT, INSTANCE, body).await;
         assert_eq!(status, StatusCode::BAD_REQUEST, "{body}");
