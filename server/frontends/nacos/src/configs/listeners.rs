@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use futures::future::select_all;
 use percent_encoding::percent_decode_str;
+use quorate_mapping::nacos::config;
 use quorate_proto::v1;
 use quorate_types::{Error, ErrorCode};
 use serde_json::json;
