@@ -15,7 +15,6 @@
 //! | `model`, `overlay` | the typed policy; its balancer settings |
 //! | `call`, `condition`, `name` | a call's attributes; matching them; service and caller names |
 //! | `header` | the request headers that a policy reads and propagates |
-//! | `level` | the fields that older SDKs and members do not know |
 //! | [`baggage`] | the lane in a W3C `baggage` header |
 //! | [`router`] | the caller's side: route, lane, split and zone of a pick; timeouts and retries |
 //! | `admission` | the provider's side: caller lists, concurrency and rate limits |
@@ -28,7 +27,6 @@ mod diff;
 mod document;
 mod header;
 mod header_text;
-mod level;
 mod model;
 mod name;
 pub mod orca;
@@ -48,7 +46,6 @@ pub use document::{
 };
 pub use header::{HeaderNames, Headers};
 pub use header_text::{header_text, latin1_header_text};
-pub use level::LEVEL;
 pub use model::{
     Alerts, CallSettings, Callers, Lanes, Limit, LimitKey, LimitKind, MissingLane, Policy, Regions,
     RetryOn, Rollout, Route, Subset, Target, Zones,
@@ -70,3 +67,6 @@ fn seeded() -> proptest::test_runner::Config {
         ..Default::default()
     }
 }
+
+/// The version of the policy language that this crate reads. An SDK declares it when it opens a session.
+pub const LEVEL: u32 = 2;

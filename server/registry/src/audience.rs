@@ -43,9 +43,10 @@ pub(crate) struct Connection {
     pub(crate) session: u64,
     pub(crate) client_name: Box<str>,
     pub(crate) source: OnceLock<IpAddr>,
-    /// Whether it obeys policies. If not, it is only counted.
+    /// Whether it is sent policies.
     pub(crate) has_governance: bool,
-    pub(crate) knows_standby: bool,
+    /// Whether it obeys policies, and reads the present level of their language.
+    pub(crate) is_supported: bool,
     /// `None` if it obeys every field.
     pub(crate) gaps: Option<&'static PolicyGaps>,
     /// A sidecar's registering session. The census counts the sidecar's xDS stream instead.
@@ -241,7 +242,7 @@ impl Audiences {
                     let caller = listener.connection.caller.lock().clone();
                     let (sessions, unsupported) = by_caller.entry(caller).or_default();
                     *sessions += 1;
-                    *unsupported += u32::from(!listener.connection.has_governance);
+                    *unsupported += u32::from(!listener.connection.is_supported);
                 }
                 all.extend(
                     by_caller
@@ -278,7 +279,7 @@ impl Audiences {
             let mut known = HashMap::new();
             let is_counted = |one: &&Listener| !one.roles.relays && !one.connection.is_for_sidecar;
             for listener in audience.listeners.values().filter(is_counted) {
-                let is_supported = listener.connection.has_governance;
+                let is_supported = listener.connection.is_supported;
                 let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
                 let Roles {
                     calls, provides, ..
@@ -361,7 +362,7 @@ impl Listener {
                 .map_or_else(|| name.to_string(), |source| format!("{name} at {source}")),
             member: String::new(),
             revision: self.revision,
-            unsupported: !self.connection.has_governance,
+            unsupported: !self.connection.is_supported,
             error: self.error.as_deref().unwrap_or_default().to_owned(),
             is_provider: !self.roles.calls,
         }

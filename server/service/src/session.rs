@@ -60,7 +60,6 @@ async fn converse(
         return Ok(stream::empty().boxed());
     };
     let (registry, user) = service.admit_user(&caller).map_err(from_error)?;
-    service.review_addresses(&first, caller.source);
     let session = match registry.open_as(service.session_rights(user), first) {
         Ok(session) => Arc::new(session),
         Err(error) => {
@@ -71,8 +70,6 @@ async fn converse(
     if let Some(source) = caller.source {
         session.set_source(source);
     }
-    let (reviewer, source) = (service.clone(), caller.source);
-    let requests = requests.inspect_ok(move |request| reviewer.review_addresses(request, source));
     let reader = Box::pin(listen(session.clone(), requests));
     let reader = tokio::spawn(quorate_scheduler::inherit(Lane::Streams, reader));
     let conversation = Conversation {

@@ -17,8 +17,7 @@
 //!
 //! If the service has a traffic policy, its routes see each request's method, path and headers, and the baggage
 //! and labels of its [`CallContext`]. The policy's timeouts, `attempts` and `retry_on` apply: see
-//! [`CallRules`](crate::CallRules). Each request carries the client's name in `quorate-caller`, unless
-//! it is sent by a [`reqwest::Caller::new`].
+//! [`CallRules`](crate::CallRules). Each request carries the client's name in `quorate-caller`.
 
 mod attempts;
 mod context;

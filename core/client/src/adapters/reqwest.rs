@@ -18,7 +18,6 @@
 
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,7 +26,6 @@ use http::HeaderMap;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Frame;
-use quorate_policy::{CALLER_HEADER, baggage};
 use quorate_types::{Error, ErrorCode};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::redirect::Policy;
@@ -54,8 +52,6 @@ use crate::discovery::{PickOptions, ServiceHandle};
 pub struct Caller {
     client: Client,
     http: reqwest::Client,
-    /// Whether `http` is known not to follow a redirect to another origin.
-    adds_headers: bool,
     hedge: bool,
 }
 
@@ -89,22 +85,8 @@ impl Caller {
         Ok(Self {
             client,
             http: builder.redirect(same_origin).build()?,
-            adds_headers: true,
             hedge: false,
         })
-    }
-
-    /// Finds instances with `client`, and calls them with `http`.
-    ///
-    /// `http` would send any header on to the target of a redirect, so **this `Caller` adds none**: providers see an
-    /// unnamed caller, and no lane or trace. Prefer [`from_builder`](Self::from_builder).
-    pub fn new(client: Client, http: reqwest::Client) -> Self {
-        Self {
-            client,
-            http,
-            adds_headers: false,
-            hedge: false,
-        }
     }
 
     /// Also sends a late idempotent request to another instance, unless the service's policy sets `hedge`.
@@ -134,7 +116,6 @@ impl Caller {
             (Some(host), None) => host.to_owned(),
             _ => return Ok(self.http.execute(request).await?),
         };
-        let own = (!self.adds_headers).then(|| request.headers().clone());
         let (began, timeout) = (Instant::now(), request.timeout().copied());
         let service = service_of(&self.client, &name, timeout).await?;
         buffer_form(&mut request);
@@ -150,9 +131,6 @@ impl Caller {
                 redirect(&mut request, attempt.pick.address());
                 let left = timeout.map(|all| all.saturating_sub(began.elapsed()));
                 *request.timeout_mut() = left.into_iter().chain(attempt.limit).min();
-                if let Some(own) = &own {
-                    remove_added(request.headers_mut(), own);
-                }
                 self.http.execute(request)
             },
             |error: &reqwest::Error| error,
@@ -203,18 +181,6 @@ fn form_length(headers: &HeaderMap) -> Option<usize> {
         .parse()
         .ok()
         .filter(|_| kind.starts_with(b"multipart/"))
-}
-
-/// Leaves only the headers that the program set, less a caller's name that it copied from another request.
-fn remove_added(headers: &mut HeaderMap, own: &HeaderMap) {
-    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
-    if headers.get(baggage::HEADER) != own.get(baggage::HEADER)
-        && !HAS_WARNED.swap(true, Ordering::Relaxed)
-    {
-        tracing::warn!("Caller::new does not pass on baggage and lanes; use Caller::from_builder");
-    }
-    headers.clone_from(own);
-    headers.remove(CALLER_HEADER);
 }
 
 /// The service that a URL's host names.

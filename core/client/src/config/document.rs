@@ -213,7 +213,7 @@ impl<'a> Listener<'a> {
                 let is_outage = failure.reach != Reach::Answered && failure.rejection.is_none();
                 let cause = match failure.code {
                     ErrorCode::Unimplemented => {
-                        "the server has no configuration documents; upgrade it"
+                        "the server has no configuration documents; connect to a Quorate server"
                     }
                     _ => &failure.cause,
                 };

@@ -23,7 +23,7 @@ use crate::identity::host_name;
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 /// The time between announcements of all holds, which a new leader needs. Also a round's timeout.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
-/// The pause if the server is etcd, or an older release that may yet be upgraded.
+/// The pause if the server is etcd, which Quorate may replace at the same address.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(60);
 
 /// The handle of the announcing task. Its queue has at most the grants of one round and its pause.

@@ -147,7 +147,7 @@ async fn request(channel: Channel) -> Result<Report, Status> {
     let request = requiring_leader(v1::StandbyStatusRequest { serializable: true });
     let mut standby = StandbyClient::new(channel.clone());
     let (header, state) = match standby.standby_status(request).await {
-        // etcd, or an older release.
+        // The server is etcd.
         Err(status) if status.code() == Code::Unimplemented => {
             let mut maintenance = MaintenanceClient::new(channel);
             let status = maintenance.status(StatusRequest {}).await?;

@@ -34,7 +34,7 @@ pub(super) struct Target {
 #[derive(Clone, Debug)]
 pub(super) struct Socket {
     pub(super) channel: Channel,
-    /// `None` if the server does not report it, like etcd and older releases.
+    /// `None` if the server does not report it, like etcd.
     pub(super) cluster: Option<ClusterIdentity>,
     /// Cancelled when the connection has closed. Cancelling it breaks the connection.
     pub(super) closed: CancellationToken,

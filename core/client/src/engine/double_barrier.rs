@@ -8,7 +8,7 @@
 //!
 //! The key of a dead waiter stays for its TTL, so a restarted one has two. The `count`-th waiter and any later one
 //! therefore ask the others to *confirm*, by writing their keys again. Once the oldest `count` have done so after its own
-//! arrival, it starts a round by writing `ready`. Waiters without `confirms`, of older SDKs or etcd, are taken on trust.
+//! arrival, it starts a round by writing `ready`. Waiters without `confirms`, such as etcd's, are taken on trust.
 //!
 //! The round's members are the waiters
 //! that were created at `last` or before, so the round only shrinks, and participants of later rounds can wait under

@@ -58,8 +58,8 @@ impl KnownInstallation {
         }
     }
 
-    /// Whether a server can be used without a look at the others. Below cluster version 6 there is no installation, and
-    /// a restored cluster cannot be told from an unrelated one.
+    /// Whether a server can be used without a look at the others. A cluster that has yet to record its installation
+    /// reports 0, and cannot be told from an unrelated one.
     pub(crate) fn accepts(&self, cluster: ClusterIdentity) -> bool {
         self.own.map_or(cluster.installation_id == 0, |own| {
             are_related(own, cluster)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_proto::v1::LocateRequest;
 use quorate_proto::v1::registry_client::RegistryClient;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use crate::client::Client;
 use crate::driver::call::{Repeat, timed};
@@ -40,10 +40,7 @@ impl Client {
         let operation = Operation::plain("register").without_quorum();
         let response = self
             .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
-        let host = match response.await {
-            Err(error) if error.code() == ErrorCode::Unimplemented => return Ok(None),
-            response => response?.host.parse::<IpAddr>().ok(),
-        };
+        let host = response.await?.host.parse::<IpAddr>().ok();
         // Through a tunnel, the server is on another host.
         Ok(host.filter(|host| UdpSocket::bind((*host, 0)).is_ok()))
     }

@@ -31,8 +31,8 @@ async fn a_name_is_enough_and_a_killed_provider_is_not_noticed() {
     for _ in 0..3 {
         web.push(Provider::start(&provider, "web", Speaks::Http).await);
     }
-    let http = http().build().unwrap();
-    let caller = Caller::new(consumer, http.clone());
+    let caller = Caller::from_builder(consumer, http()).unwrap();
+    let http = caller.http();
     let get = async || {
         let request = http.get("http://web/items").build().unwrap();
         let answer = soon(caller.send(request)).await.unwrap();
@@ -63,8 +63,8 @@ async fn a_name_is_enough_and_a_killed_provider_is_not_noticed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn bad_names_and_services_without_instances_are_told_apart() {
     let server = Server::start().await;
-    let http = http().build().unwrap();
-    let caller = Caller::new(server.client(), http.clone());
+    let caller = Caller::from_builder(server.client(), http()).unwrap();
+    let http = caller.http();
     for (url, expected) in [
         ("http://nobody/", ErrorCode::NoEndpoints),
         ("http://a!b/", ErrorCode::InvalidArgument),
@@ -134,8 +134,8 @@ async fn a_post_that_was_redirected_to_a_dead_address_runs_once() {
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(redirect)).into_future());
         kept.push(soon(client.register(registration)).await.unwrap());
     }
-    let http = http().build().unwrap();
-    let caller = Caller::new(client, http.clone());
+    let caller = Caller::from_builder(client, http()).unwrap();
+    let http = caller.http();
     for status in [302, 303, 307] {
         let request = http.post(format!("http://web/{status}")).body("order");
         let result = soon(caller.send(request.build().unwrap())).await;
@@ -180,7 +180,7 @@ async fn added_headers_do_not_follow_a_redirect_to_another_origin() {
         let context = CallContext::current().with_lane(Some("blue"));
         soon(context.scope(send)).await.unwrap()
     };
-    let caller = Caller::from_builder(client.clone(), http()).unwrap();
+    let caller = Caller::from_builder(client, http()).unwrap();
     let direct = send(&caller, "/").await.text().await.unwrap();
     assert!(direct.starts_with("POST 1 default/web ") && direct.contains("lane=blue"));
     assert_eq!(send(&caller, "/308?/").await.text().await.unwrap(), direct);
@@ -188,10 +188,6 @@ async fn added_headers_do_not_follow_a_redirect_to_another_origin() {
         let response = send(&caller, &format!("{prefix}/307?http://{other}/")).await;
         assert_eq!(response.status(), 307);
     }
-
-    let plain = Caller::new(client, http().build().unwrap());
-    let response = send(&plain, &format!("/307?http://{other}/")).await;
-    assert_eq!(response.text().await.unwrap(), "POST 1 - a=1 -");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -202,8 +198,8 @@ async fn a_post_that_found_no_connection_is_retried() {
     let dead = Registration::new("web", dead).weight(u16::MAX);
     let _dead = soon(client.register(dead)).await.unwrap();
     let alive = Provider::start(&client, "web", Speaks::Http).await;
-    let http = http().build().unwrap();
-    let caller = Caller::new(client, http.clone());
+    let caller = Caller::from_builder(client, http()).unwrap();
+    let http = caller.http();
     for _ in 0..5 {
         let request = http.post("http://web/").body("order").build().unwrap();
         soon(caller.send(request)).await.unwrap();
@@ -221,8 +217,9 @@ async fn a_request_that_timed_out_is_not_retried() {
         provider.behaviour.hangs.store(true, Ordering::SeqCst);
         web.push(provider);
     }
-    let http = http().timeout(Duration::from_millis(200)).build().unwrap();
-    let caller = Caller::new(client.clone(), http.clone());
+    let caller =
+        Caller::from_builder(client.clone(), http().timeout(Duration::from_millis(200))).unwrap();
+    let http = caller.http();
     let result = soon(caller.send(http.get("http://web/").build().unwrap())).await;
     assert!(matches!(result, Err(CallError::Http(error)) if error.is_timeout()));
     assert_eq!(client.metrics().picks, 1);
@@ -233,10 +230,10 @@ async fn a_host_matches_one_service_in_any_letter_case() {
     let mut server = Server::start().await;
     let provider = server.client();
     let orders = Provider::start(&provider, "OrderService", Speaks::Http).await;
-    let http = http().build().unwrap();
     let get = async |client: &quorate::Client| {
-        let request = http.get("http://OrderService/").build().unwrap();
-        let response = soon(Caller::new(client.clone(), http.clone()).send(request)).await?;
+        let caller = Caller::from_builder(client.clone(), http()).unwrap();
+        let request = caller.http().get("http://OrderService/").build().unwrap();
+        let response = soon(caller.send(request)).await?;
         Ok::<_, CallError>(response.text().await?)
     };
     let cache = tempfile::tempdir().unwrap();
@@ -251,7 +248,7 @@ async fn a_host_matches_one_service_in_any_letter_case() {
     })
     .await;
     let resolver = Resolver::new(server.client());
-    let resolving = self::http().dns_resolver(resolver).build().unwrap();
+    let resolving = http().dns_resolver(resolver).build().unwrap();
     let response = soon(resolving.get("http://OrderService/").send()).await;
     assert_eq!(response.unwrap().text().await.unwrap(), orders.address);
 

@@ -289,7 +289,7 @@ impl Door for TestDoor {
         &self,
         _: Request<v1::LocateRequest>,
     ) -> Result<Response<v1::LocateResponse>, Status> {
-        Err(Status::unimplemented("as in an earlier release"))
+        Ok(Response::new(v1::LocateResponse::default()))
     }
 
     async fn explain(

@@ -1,14 +1,12 @@
-//! Request headers and verified callers: their spellings, their effect, and what an older reader makes of them.
+//! Request headers and verified callers: their spellings and their effect.
 
 use expect_test::expect;
 use quorate_balance::Moment;
 use quorate_types::{Instance, ServiceKey};
 
-use super::scalar::Scalar;
-use super::shape::Shape;
 use super::*;
 use crate::router::{Origin, Preview};
-use crate::{Admitter, Attribute, Call, LEVEL};
+use crate::{Admitter, Attribute, Call};
 
 const HEADERS: &str = r#"
 service: shop/orders
@@ -157,89 +155,4 @@ fn a_stored_sticky_label_that_looks_like_a_header_stays_a_label() {
     let label = Some(Attribute::Label("headers.user".into()));
     assert_eq!(Policy::from_json(stored).unwrap().routes[0].sticky, label);
     assert_eq!(effective(&exported).policy().routes[0].sticky, label);
-    assert_eq!(Document::from_json(stored).unwrap().extension(), None);
-}
-
-/// Turns the table of fields into that of level 0, but for a limit's `per: labels.KEY`.
-fn downgrade(shape: &mut Shape) {
-    match shape {
-        Shape::Object(fields, _) => {
-            let added = ["headers", "sticky_header", "verified", "propagate_headers"];
-            fields.retain(|field| !added.contains(&field.name));
-            fields.iter_mut().for_each(|it| downgrade(&mut it.shape));
-        }
-        Shape::List(item, ..) | Shape::Map(_, item, _) => downgrade(item),
-        Shape::Scalar(key @ Scalar::LimitKey) => {
-            *key = Scalar::Choice(vec!["caller", "method", "path"]);
-        }
-        Shape::Scalar(_) => {}
-    }
-}
-
-#[test]
-fn an_older_reader_skips_the_rules_that_match_headers_and_keeps_the_rest() {
-    let mut shape = fields::document();
-    downgrade(&mut shape);
-    let mut checker = Checker::new(Mode::Lenient, "shop");
-    let read = checker.check(&shape, effective(HEADERS).value(), "");
-    assert!(checker.findings.problems.is_empty());
-    checker.findings.skipped.sort();
-    assert_eq!(
-        checker.findings.skipped,
-        ["limits[0]", "limits[1]", "routes[0]"]
-    );
-    assert_eq!(read["routes"][1].get("sticky"), None);
-
-    let policy = policy();
-    assert_eq!(
-        policy.ignored_by_caller(0),
-        ["routes.beta", "routes.main.sticky"]
-    );
-    let ignored = [
-        "callers.verified",
-        "propagate_headers",
-        "limits.keys",
-        "limits.free",
-    ];
-    assert_eq!(policy.ignored_by_provider(0), ignored);
-    assert!(
-        policy.ignored_by_caller(LEVEL).is_empty() && policy.ignored_by_provider(LEVEL).is_empty()
-    );
-}
-
-#[test]
-fn each_field_of_level_1_is_an_extension() {
-    for fields in [
-        "routes: {name: a, match: {headers: {a: b}}}",
-        "routes: {name: a, sticky: headers.a}",
-        "limits: {name: a, rate: 1/s, match: {headers: {a: b}}}",
-        "limits: {name: a, rate: 1/s, per: headers.a}",
-        "callers: {verified: false}",
-        "propagate_headers: []",
-        "rollout: {max_error_rate: 1%}",
-        "rollout: {max_latency: 1s}",
-        "rollout: {percentile: 90}",
-        "rollout: {max_status_rate: {404: 1%}}",
-    ] {
-        let document = Document::parse(&format!("{{service: '*', {fields}}}"), "shop");
-        assert!(document.unwrap().extension().is_some(), "{fields}");
-    }
-}
-
-#[test]
-fn hedging_and_a_hash_key_need_level_2() {
-    for (fields, ignored) in [
-        ("balance: {hash: headers.X-User}", "balance.hash"),
-        ("call: {hedge: true}, routes: {name: a}", "call.hedge"),
-        (
-            "routes: {name: a, call: {hedge: yes}}",
-            "routes.a.call.hedge",
-        ),
-    ] {
-        let document = Document::parse(&format!("{{service: a, {fields}}}"), "shop").unwrap();
-        assert!(ignored.ends_with(document.extension().unwrap()));
-        let policy = Policy::from_json(&document.to_json()).unwrap();
-        assert_eq!(policy.ignored_by_caller(1), [ignored]);
-        assert!(policy.ignored_by_caller(LEVEL).is_empty());
-    }
 }

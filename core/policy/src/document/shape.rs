@@ -144,7 +144,7 @@ impl<'a> Checker<'a> {
         object.into()
     }
 
-    /// The header of an author's `sticky: headers.NAME`. In a stored document, that is a label: see `level`.
+    /// The header of an author's `sticky: headers.NAME`. In a stored document, that spelling is a label.
     fn sticky_header<'v>(&self, field: &Field, value: &'v Value) -> Option<&'v str> {
         let is_sticky = matches!(field.shape, Shape::Scalar(Scalar::Sticky));
         let text = value

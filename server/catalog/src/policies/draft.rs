@@ -21,11 +21,6 @@ impl Draft {
         }
     }
 
-    /// The revisions that differ from the catalog's.
-    pub fn changed(&self) -> impl Iterator<Item = &PolicyRevision> {
-        self.changed.values()
-    }
-
     /// The same policies without the changes.
     pub fn stored(&self) -> Self {
         Self::new(&self.catalog)

@@ -258,7 +258,7 @@ impl Session {
         let holder = Holder::of(self.requester(), key.namespace());
         let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?
             .of_session()
-            .knowing_standby(self.connection.knows_standby)
+            .knowing_standby(self.connection.is_supported)
             .obeying_policy(self.connection.has_governance);
         self.plane.admit_reading(&key, &mut reading, holder)?;
         // A change right after this is news like any other.

@@ -150,7 +150,7 @@ impl Consumer {
             client_name: name.into(),
             source: OnceLock::new(),
             has_governance: true,
-            knows_standby: false,
+            is_supported: true,
             gaps,
             is_for_sidecar: false,
             caller: Mutex::default(),

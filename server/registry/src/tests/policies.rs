@@ -31,6 +31,7 @@ fn connect(world: &World, token: &[u8]) -> Client {
         client_id: "new".into(),
         resume_token: token.to_vec().into(),
         governance: true,
+        policy_level: quorate_policy::LEVEL,
         ..Default::default()
     })
 }
@@ -166,7 +167,7 @@ fn a_census_tells_confirmed_rejected_and_unsupported_apart() {
 }
 
 #[test]
-fn a_census_names_the_sdks_that_are_older_than_a_field() {
+fn a_census_names_an_sdk_of_a_lower_level_as_unsupported() {
     let world = World::new();
     let document = r#"{"routes": [{"name": "main", "sticky_header": "x-user"}], "callers": {"verified": true}}"#;
     let policy = ServicePolicy {
@@ -176,7 +177,7 @@ fn a_census_names_the_sdks_that_are_older_than_a_field() {
         policy: Policy::from_json(document).unwrap().into(),
     };
     world.registry.set_policies(1, vec![(web(), Some(policy))]);
-    let _clients = [0, quorate_policy::LEVEL].map(|policy_level| {
+    let _clients = [1, quorate_policy::LEVEL].map(|policy_level| {
         let client = world.connect(v1::SessionOpen {
             client_id: format!("level {policy_level}"),
             client_name: format!("level {policy_level}"),
@@ -191,20 +192,10 @@ fn a_census_names_the_sdks_that_are_older_than_a_field() {
     });
     let census = world.registry.policy_census(&web(), 1);
     for count in [census.callers, census.providers].map(Option::unwrap) {
-        assert_eq!((count.in_force, count.partial), (2, 1));
+        assert_eq!((count.total, count.in_force, count.unsupported), (2, 1, 1));
     }
-    let listed = census.partial.into_iter().map(|one| {
-        let client = one.client.unwrap();
-        format!(
-            "{} {} {:?}",
-            client.client_name, client.is_provider, one.ignored
-        )
-    });
-    let expected = [
-        r#"level 0 false ["routes.main.sticky"]"#,
-        r#"level 0 true ["callers.verified"]"#,
-    ];
-    assert_eq!(listed.collect::<Vec<_>>(), expected);
+    let listed = (census.laggards.iter()).map(|one| (one.client_name.as_str(), one.unsupported));
+    assert_eq!(listed.collect::<Vec<_>>(), [("level 1", true)]);
 }
 
 #[test]

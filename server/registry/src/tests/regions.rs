@@ -61,7 +61,7 @@ impl Simulation {
         let subscriber = clusters[2].world(0).connect(v1::SessionOpen {
             client_id: "subscriber".to_owned(),
             governance: true,
-            policy_level: 1,
+            policy_level: quorate_policy::LEVEL,
             ..Default::default()
         });
         subscriber.ok(subscribe("a", None));

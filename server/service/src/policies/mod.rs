@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_auth::{ServiceRight, all_services};
-use quorate_policy::{Document, Scope};
+use quorate_policy::Scope;
 use quorate_proto::{convert, v1};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
@@ -21,7 +21,6 @@ use quorate_server_catalog::policies;
 pub use quorate_server_catalog::policies::file::MAX_FILE_BYTES as MAX_POLICY_FILE_BYTES;
 use quorate_server_catalog::policies::file::Source;
 use quorate_server_catalog::policies::{Draft, Edit, file};
-use quorate_server_node::member::Member;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey, worker};
 
@@ -172,7 +171,6 @@ async fn change(
         let planned = plan(catalog);
         async move {
             let plan = planned.await?;
-            require_version(member, plan.after.changed()).await?;
             Ok((plan.amendment, (plan.outcome, plan.after)))
         }
     };
@@ -206,29 +204,6 @@ fn check_routes(previews: &[v1::PolicyPreview]) -> Result<(), Error> {
         }
     }
     Ok(())
-}
-
-/// Fails if one of the revisions has a field that some members would ignore.
-pub(crate) async fn require_version<'a>(
-    member: &Member,
-    revisions: impl Iterator<Item = &'a v1::PolicyRevision>,
-) -> Result<(), ServiceError> {
-    let current = member.options().cluster_version.get();
-    let missing = |one: &v1::PolicyRevision| {
-        let field = Document::from_json(&one.json).ok()?.extension()?;
-        let needed = match field {
-            "call.hedge" | "balance.hash" => version::HEDGING,
-            "alerts.success_rate" => version::RELEASE_GROUPS,
-            _ => version::POLICY_EXTENSIONS,
-        };
-        (current < needed).then_some((field, needed))
-    };
-    let is_older = current < version::HEDGING;
-    let Some((field, needed)) = revisions.take_while(|_| is_older).find_map(missing) else {
-        return Ok(());
-    };
-    let feature = format!("policies with {field}");
-    member.require_version(needed, &feature).await
 }
 
 /// Validates a file against the stored defaults. With `only`, it must be one document for that scope.

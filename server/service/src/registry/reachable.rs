@@ -51,19 +51,6 @@ impl RegistryService {
         self.review_address(&instance.id, &instance.address, source);
     }
 
-    /// Earlier SDKs replace a wildcard with loopback at a server on loopback, and do not warn. That cannot be corrected
-    /// here, because a program that listens only on loopback sends the same.
-    pub(crate) fn review_addresses(&self, request: &v1::SessionRequest, source: Option<IpAddr>) {
-        for command in &request.commands {
-            if let Some(v1::session_command::Body::Register(register)) = &command.body
-                && let Some(instance) = &register.instance
-                && source.is_some_and(|source| source.is_loopback())
-            {
-                self.review_address(&instance.id, &instance.address, source);
-            }
-        }
-    }
-
     /// Logs a warning if consumers cannot call an address.
     pub fn review_address(&self, id: &str, given: &str, source: Option<IpAddr>) {
         let spans_hosts = address::is_local(given)

@@ -12,7 +12,7 @@
 //! An item is in exactly one key at every revision, and each arrow is one transaction.
 //!
 //! A *delayed* item is a claimed one whose owner is a timer: a lease that nobody renews. So the server's clock measures
-//! the delay, and every release of the SDK delivers the item afterwards.
+//! the delay, and any consumer delivers the item afterwards.
 
 pub(crate) mod consumer;
 pub(crate) mod item;

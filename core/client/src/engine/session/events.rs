@@ -123,7 +123,6 @@ impl Session {
                     .acknowledged(now, &name, version, answer, &mut self.random);
             }
             Request::Subscription(service) => {
-                self.governance.assume_no_policy(&service);
                 self.subscriptions
                     .acknowledged(now, &service, answer, &mut self.random);
             }

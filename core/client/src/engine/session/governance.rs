@@ -1,4 +1,4 @@
-//! The session's messages about policies and traffic. They are sent only to a server that has announced support.
+//! The session's messages about policies and traffic.
 //!
 //! What the server sends waits in an inbox, because policies belong to the client and not to one of its sessions.
 
@@ -27,8 +27,8 @@ pub(crate) enum News {
 
 #[derive(Debug, Default)]
 pub(crate) struct Governance {
-    /// Whether the server of the present stream supports governance; `None` without a stream.
-    is_supported: Option<bool>,
+    /// Whether a session is open on the present stream.
+    is_open: bool,
     cluster: u64,
     report_interval: Option<Duration>,
     identity: v1::SessionIdentity,
@@ -54,9 +54,9 @@ impl Governance {
         self.report = self.report_interval.map(|_| report);
     }
 
-    /// Replaces the unsent demand for fleet limits. It is dropped unless the server supports governance.
+    /// Replaces the unsent demand for fleet limits. Without an open session, it is dropped.
     pub(crate) fn demand(&mut self, demand: Option<v1::FleetDemand>) {
-        self.demand = demand.filter(|_| self.is_supported == Some(true));
+        self.demand = demand.filter(|_| self.is_open);
     }
 
     pub(super) fn identify(&mut self, identity: v1::SessionIdentity) {
@@ -73,28 +73,25 @@ impl Governance {
     pub(super) fn watch(&mut self, service: &ServiceKey) {
         self.watches.entry(service.clone()).or_default();
         self.unsent_watches.insert(service.clone());
-        self.assume_no_policy(service);
     }
 
     pub(super) fn confirm(&mut self, service: ServiceKey, confirmation: v1::SessionConfirmPolicy) {
-        if self.is_supported == Some(true) {
+        if self.is_open {
             self.confirmations.insert(service, confirmation);
         }
     }
 
     pub(super) fn session_opened(&mut self, opened: &v1::SessionOpened) {
-        self.is_supported = Some(opened.governance);
+        self.is_open = true;
         self.cluster = opened.cluster_id;
         let interval = Duration::from_millis(opened.traffic_interval_ms.into());
-        self.report_interval = (opened.governance && !interval.is_zero())
-            .then(|| interval.clamp(MIN_REPORT_INTERVAL, MAX_REPORT_INTERVAL));
-        for service in self.watches.keys().cloned().collect::<Vec<_>>() {
-            self.watch(&service);
-        }
+        self.report_interval =
+            (!interval.is_zero()).then(|| interval.clamp(MIN_REPORT_INTERVAL, MAX_REPORT_INTERVAL));
+        self.unsent_watches.extend(self.watches.keys().cloned());
     }
 
     pub(super) fn session_broken(&mut self) {
-        (self.is_supported, self.report_interval) = (None, None);
+        (self.is_open, self.report_interval) = (false, None);
         (self.report, self.demand) = (None, None);
         self.retries.clear_all();
         self.confirmations.clear();
@@ -102,13 +99,6 @@ impl Governance {
 
     pub(super) fn received(&mut self, service: ServiceKey, policy: v1::ServicePolicy) {
         self.inbox.push(News::Policy(service, self.cluster, policy));
-    }
-
-    /// A server that predates policies is treated like a member that knows of none.
-    pub(super) fn assume_no_policy(&mut self, service: &ServiceKey) {
-        if self.is_supported == Some(false) {
-            self.received(service.clone(), v1::ServicePolicy::default());
-        }
     }
 
     /// The servers reject the client itself.
@@ -143,13 +133,11 @@ impl Governance {
 
     /// The identity if it has changed. It goes first, because the server attributes what follows to it.
     pub(super) fn next_identity(&mut self) -> Option<Body> {
-        (self.is_supported? && std::mem::take(&mut self.identity_is_unsent))
-            .then(|| Body::Identify(self.identity.clone()))
+        std::mem::take(&mut self.identity_is_unsent).then(|| Body::Identify(self.identity.clone()))
     }
 
     pub(super) fn next_watch(&mut self) -> Option<ServiceKey> {
-        self.is_supported?
-            .then(|| self.unsent_watches.pop_first())?
+        self.unsent_watches.pop_first()
     }
 
     /// The next confirmation, demand or report.

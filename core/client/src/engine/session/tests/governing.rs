@@ -8,22 +8,21 @@ use super::bench::{Bench, INTERVAL, REQUEST_TIMEOUT, service};
 use crate::engine::session::Parting;
 use crate::engine::session::governance::News;
 
-/// Watches the policy of `web` at a server that has governance or not.
-fn open(governance: bool) -> Bench {
+/// Watches the policy of `web`.
+fn open() -> Bench {
     let mut bench = Bench::new();
     bench.session.governance.watch(&service("web"));
     bench.session.need_server();
-    reopen(&mut bench, governance);
+    reopen(&mut bench);
     bench
 }
 
-fn reopen(bench: &mut Bench, governance: bool) {
+fn reopen(bench: &mut Bench) {
     bench.connect();
     bench.pull();
     bench.hear(session_event::Body::Opened(v1::SessionOpened {
         heartbeat_interval_ms: INTERVAL.as_millis() as u32,
         cluster_id: 7,
-        governance,
         traffic_interval_ms: 100,
         ..Default::default()
     }));
@@ -58,37 +57,31 @@ fn queue_everything(bench: &mut Bench) {
 }
 
 #[test]
-fn only_a_server_with_governance_is_sent_its_commands() {
-    let mut bench = open(true);
+fn the_identity_goes_first_and_the_report_last() {
+    let mut bench = open();
     queue_everything(&mut bench);
     assert_eq!(
         kinds(&bench.pull()),
         "identify watch confirm demand report1"
     );
-
-    let mut bench = open(false);
-    queue_everything(&mut bench);
-    assert_eq!(kinds(&bench.pull()), "");
-    let no_policy = News::Policy(service("web"), 7, Default::default());
-    assert_eq!(bench.session.governance.inbox, [no_policy]);
 }
 
 #[test]
 fn reports_are_dropped_rather_than_queued() {
-    let mut bench = open(true);
+    let mut bench = open();
     report(&mut bench, 1);
     report(&mut bench, 2);
     assert_eq!(kinds(&bench.pull()), "watch report2");
     report(&mut bench, 3);
     bench.break_stream();
     report(&mut bench, 4);
-    reopen(&mut bench, true);
+    reopen(&mut bench);
     assert_eq!(kinds(&bench.pull()), "watch");
 }
 
 #[test]
 fn the_last_report_goes_before_close() {
-    let mut bench = open(true);
+    let mut bench = open();
     report(&mut bench, 1);
     bench.session.close(bench.now, REQUEST_TIMEOUT);
     assert_eq!(kinds(&bench.pull()), "report1 close");
@@ -96,7 +89,7 @@ fn the_last_report_goes_before_close() {
 
 #[test]
 fn frequent_reports_neither_replace_heartbeats_nor_hide_a_silent_server() {
-    let mut bench = open(true);
+    let mut bench = open();
     let watch = bench.pull();
     bench.ack(&watch[0], 0);
     for (alive, parting) in [(true, None), (false, Some(Parting::Failed))] {
@@ -112,7 +105,7 @@ fn frequent_reports_neither_replace_heartbeats_nor_hide_a_silent_server() {
 
 #[test]
 fn a_refused_or_unanswered_watch_is_repeated() {
-    let mut bench = open(true);
+    let mut bench = open();
     let watch = bench.pull();
     bench.refuse(&watch[0], ErrorCode::PermissionDenied);
     assert!(matches!(
