@@ -28,12 +28,8 @@ func HTTPVerdict(status int, header func(name string) string) Verdict {
 	return Verdict{outcome, retryAfter, status, true, header(RefusedHeader) != "", false}
 }
 
-// GRPCVerdict returns the verdict on a call that ended with this code. trailer returns one of its trailers, or "".
-func GRPCVerdict(code int, trailer func(name string) string) Verdict {
-	return GRPCStatusVerdict(code, "", trailer)
-}
-
-// GRPCStatusVerdict is like [GRPCVerdict], with the status message: a message over a size limit is no overload.
+// GRPCStatusVerdict returns the verdict on a call that ended with this status. trailer returns one of its trailers,
+// or "". A message over a size limit is no overload.
 func GRPCStatusVerdict(code int, message string, trailer func(name string) string) Verdict {
 	var mayRetry C.bool
 	outcome, retryAfter := classify(trailer("grpc-retry-pushback-ms"), func(k *call, pushback *C.char, wait *C.int64_t) C.int32_t {

@@ -45,11 +45,11 @@ func HTTPOutcome(status int, retryAfter string) (Outcome, time.Duration) {
 	})
 }
 
-// GRPCOutcome returns the outcome of a call with this status code and grpc-retry-pushback-ms trailer, and the
-// value for [ReportOptions.RetryAfter].
-func GRPCOutcome(code int, pushback string) (Outcome, time.Duration) {
-	return classify(pushback, func(_ *call, trailer *C.char, wait *C.int64_t) C.int32_t {
-		return C.quorate_grpc_outcome(C.int32_t(code), trailer, wait)
+// GRPCOutcome returns the outcome of a call with this status and grpc-retry-pushback-ms trailer, and the value for
+// [ReportOptions.RetryAfter]. A message over a size limit is no overload.
+func GRPCOutcome(code int, message, pushback string) (Outcome, time.Duration) {
+	return classify(pushback, func(k *call, trailer *C.char, wait *C.int64_t) C.int32_t {
+		return C.quorate_grpc_status_outcome(C.int32_t(code), k.optionalText(requestText(message)), trailer, wait, nil)
 	})
 }
 

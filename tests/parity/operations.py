@@ -165,13 +165,13 @@ GROUPS: dict[str, list[Row]] = {
             for name, node, c in (("route", "", ""), ("subset", "", ""), ("lane", "", ""), ("fallback", "", ""), ("timeout", "timeoutMs", "timeout_ms"), ("try_timeout", "tryTimeoutMs", "try_timeout_ms"), ("attempts", "", ""), ("retry_on", "retryOn", ""))
         ),
         row("picked.should_retry", "Pick::rules", IN_ADAPTERS, IN_ADAPTERS, "quorate_pick_should_retry"),
-        row("admit", "Client::admit", "Client.admit", "Client.admit", "quorate_admit"),
+        row("admit", "Client::admit", "Client.admit", "Client.admit", "quorate_admit_or_refuse"),
         *(
             row(f"admit.{name}", f"Call::{name}", f"Client.admit({name})", f"Client.admit({name})", f"quorate_call_t.{name}")
             for name in ("caller", "verified", "method", "path", "labels", "headers")
         ),
-        row("admit.retry_after", "Refusal::retry_after", lacks("It is `retry_after` of the `ResourceExhaustedError`."), lacks("It is `retryAfterMs` of the `ResourceExhaustedError`."), "quorate_admit(retry_after_ms)"),
-        row("admit.refused", "Refusal::refused", REFUSED_IN_ERROR, REFUSED_IN_ERROR, "quorate_admit_or_refuse"),
+        row("admit.retry_after", "Refusal::retry_after", lacks("It is `retry_after` of the `ResourceExhaustedError`."), lacks("It is `retryAfterMs` of the `ResourceExhaustedError`."), "quorate_admit_or_refuse(retry_after_ms)"),
+        row("admit.refused", "Refusal::refused", REFUSED_IN_ERROR, REFUSED_IN_ERROR, "quorate_admit_or_refuse(refused)"),
         row("admission.audited", "Admission::audited", "Admission.audited", "Admission.audited", "quorate_admission_audited"),
         row("release", "Admission::release", "Admission.release", "Admission.release", "quorate_admission_free"),
         row("certificate_caller", "caller_of_certificate caller_of_certificate_der", IN_ADAPTERS, IN_ADAPTERS, "quorate_certificate_caller"),
@@ -470,7 +470,7 @@ BESIDE: dict[str, dict[str, str]] = {
         "quorate_serving_*": "Registers a server and drains it, as the other SDKs' integrations do.",
         "quorate_provider_*": "Reads, rejects and counts requests, for middleware, which the other SDKs include.",
         **dict.fromkeys(
-            ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_outcome", "quorate_grpc_status_outcome", "quorate_baggage_merge", "quorate_service_*_host"),
+            ("quorate_pick_should_retry_or", "quorate_pick_attempt_timeout_ms", "quorate_http_outcome", "quorate_grpc_status_outcome", "quorate_baggage_merge", "quorate_service_*_host"),
             "For HTTP and gRPC adapters, which the other SDKs include.",
         ),
         **dict.fromkeys(

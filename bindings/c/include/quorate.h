@@ -974,7 +974,7 @@ typedef struct quorate_call_t {
    */
   const char *baggage;
   /**
-   * For quorate_admit(): the calling service, from quorate_certificate_caller() under mutual
+   * For quorate_admit_or_refuse(): the calling service, from quorate_certificate_caller() under mutual
    * TLS, or else from the header `quorate-caller`. A malformed name counts as none.
    */
   const char *caller;
@@ -998,7 +998,7 @@ typedef struct quorate_call_t {
  */
 typedef struct quorate_verdict_t {
   /**
-   * A quorate_outcome_t; for a response, from quorate_http_outcome() or quorate_grpc_outcome().
+   * A quorate_outcome_t; for a response, from quorate_http_outcome() or quorate_grpc_status_outcome().
    */
   int32_t outcome;
   /**
@@ -2276,7 +2276,7 @@ typedef struct quorate_policy_t {
  */
 typedef struct quorate_received_t {
   /**
-   * The caller's name, for quorate_admit() and for the application. Empty if the caller is unnamed.
+   * The caller's name, for quorate_admit_or_refuse() and for the application. Empty if the caller is unnamed.
    */
   const char *caller;
   /**
@@ -3966,15 +3966,8 @@ int32_t quorate_http_outcome(int32_t status,
                              int64_t *retry_after_ms);
 
 /**
- * The quorate_outcome_t for a gRPC status code and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome().
- */
-int32_t quorate_grpc_outcome(int32_t code,
-                             const char *pushback,
-                             int64_t *retry_after_ms);
-
-/**
- * As quorate_grpc_outcome(), with the status message: a message over a size limit is no overload. `may_retry` is set to
- * false if the server forbids a retry. All pointers may be NULL.
+ * The quorate_outcome_t for a gRPC status and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome(). A message
+ * over a size limit is no overload. `may_retry` is set to false if the server forbids a retry. All pointers may be NULL.
  */
 int32_t quorate_grpc_status_outcome(int32_t code,
                                     const char *message,
@@ -4297,23 +4290,13 @@ void quorate_policy_free(struct quorate_policy_t **policy);
  * `retry_after_ms` may be NULL. It is set to the time that the caller should wait if a limit
  * refuses the call, and to -1 otherwise.
  *
+ * If a rejection concerns only this caller or key, `refused` is set to `denied` or `limited`, and
+ * otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller does not
+ * take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
+ *
  * Errors: QUORATE_PERMISSION_DENIED (respond with 403), QUORATE_RESOURCE_EXHAUSTED (429 with
  * Retry-After); QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED (503);
  * QUORATE_INVALID_ARGUMENT.
- */
-quorate_code_t quorate_admit(const struct quorate_client_t *client,
-                             const char *service,
-                             const struct quorate_call_t *call,
-                             int64_t timeout_ms,
-                             struct quorate_cancel_t *cancel,
-                             struct quorate_admission_t **admission,
-                             int64_t *retry_after_ms,
-                             struct quorate_error_t **error);
-
-/**
- * Admits or rejects a call like quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to
- * `denied` or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller
- * does not take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
  */
 quorate_code_t quorate_admit_or_refuse(const struct quorate_client_t *client,
                                        const char *service,

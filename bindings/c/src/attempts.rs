@@ -33,7 +33,7 @@ opaque!(
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct quorate_verdict_t {
-    /// A quorate_outcome_t; for a response, from quorate_http_outcome() or quorate_grpc_outcome().
+    /// A quorate_outcome_t; for a response, from quorate_http_outcome() or quorate_grpc_status_outcome().
     pub outcome: i32,
     /// The response's HTTP status or gRPC code; below 0 without a response.
     pub status: i32,

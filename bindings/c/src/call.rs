@@ -32,7 +32,7 @@ pub struct quorate_call_t {
     pub label_count: usize,
     /// The W3C `baggage` header, which may name a lane. Join several headers with commas.
     pub baggage: *const c_char,
-    /// For quorate_admit(): the calling service, from quorate_certificate_caller() under mutual
+    /// For quorate_admit_or_refuse(): the calling service, from quorate_certificate_caller() under mutual
     /// TLS, or else from the header `quorate-caller`. A malformed name counts as none.
     pub caller: *const c_char,
     /// The request's headers or gRPC metadata, with names in any letter case. Join the values of a

@@ -1,7 +1,6 @@
 //! The outcome to report for an HTTP or gRPC response.
 
 use std::ffi::c_char;
-use std::time::Duration;
 
 use quorate::Outcome;
 use quorate::exchange::GrpcStatus;
@@ -46,24 +45,8 @@ pub unsafe extern "C" fn quorate_http_outcome(
     }
 }
 
-/// The quorate_outcome_t for a gRPC status code and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome().
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_grpc_outcome(
-    code: i32,
-    pushback: *const c_char,
-    retry_after_ms: *mut i64,
-) -> i32 {
-    // SAFETY: the crate's contract for callers.
-    unsafe {
-        classify(pushback, retry_after_ms, |trailer| {
-            let pushback = trailer.and_then(|text| text.parse().ok());
-            Outcome::of_grpc(code, pushback.map(Duration::from_millis))
-        })
-    }
-}
-
-/// As quorate_grpc_outcome(), with the status message: a message over a size limit is no overload. `may_retry` is set to
-/// false if the server forbids a retry. All pointers may be NULL.
+/// The quorate_outcome_t for a gRPC status and the trailer `grpc-retry-pushback-ms`; see quorate_http_outcome(). A message
+/// over a size limit is no overload. `may_retry` is set to false if the server forbids a retry. All pointers may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_grpc_status_outcome(
     code: i32,

@@ -73,40 +73,13 @@ opaque!(quorate_admission_t, Admission, "admission", b"QUadmiss");
 /// `retry_after_ms` may be NULL. It is set to the time that the caller should wait if a limit
 /// refuses the call, and to -1 otherwise.
 ///
+/// If a rejection concerns only this caller or key, `refused` is set to `denied` or `limited`, and
+/// otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller does not
+/// take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
+///
 /// Errors: QUORATE_PERMISSION_DENIED (respond with 403), QUORATE_RESOURCE_EXHAUSTED (429 with
 /// Retry-After); QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_CLOSED (503);
 /// QUORATE_INVALID_ARGUMENT.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_admit(
-    client: *const quorate_client_t,
-    service: *const c_char,
-    call: *const quorate_call_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    admission: *mut *mut quorate_admission_t,
-    retry_after_ms: *mut i64,
-    error: *mut *mut quorate_error_t,
-) -> quorate_code_t {
-    let refused = ptr::null_mut();
-    // SAFETY: as the crate's page asks of every caller.
-    unsafe {
-        quorate_admit_or_refuse(
-            client,
-            service,
-            call,
-            timeout_ms,
-            cancel,
-            admission,
-            retry_after_ms,
-            refused,
-            error,
-        )
-    }
-}
-
-/// Admits or rejects a call like quorate_admit(). If a rejection concerns only this caller or key, `refused` is set to
-/// `denied` or `limited`, and otherwise to NULL. Send it in the response header `quorate-refused`, so that the caller
-/// does not take the instance for overloaded, and free it with quorate_text_free(). `refused` may be NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_admit_or_refuse(
     client: *const quorate_client_t,

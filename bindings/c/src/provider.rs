@@ -17,7 +17,7 @@ use crate::operation::try_complete;
 /// An incoming request's caller and the headers to propagate. More fields may follow in a newer library.
 #[repr(C)]
 pub struct quorate_received_t {
-    /// The caller's name, for quorate_admit() and for the application. Empty if the caller is unnamed.
+    /// The caller's name, for quorate_admit_or_refuse() and for the application. Empty if the caller is unnamed.
     pub caller: *const c_char,
     /// Whether a verified certificate names the caller.
     pub verified: bool,

@@ -1202,6 +1202,9 @@ export declare function setLogger(logger: (records: LogRecord[]) => void, level:
  */
 export declare function shutDown(code: unknown): void
 
+/** How long a signal waits for requests in flight by default. */
+export declare const SHUTDOWN_TIMEOUT_MS: number
+
 /** If all comparisons hold, do `then`, otherwise `otherwise`. */
 export interface Transaction {
   /** All of these must hold. */

@@ -11,6 +11,10 @@ use quorate_bridge::serving::{self, Port, Traffic};
 use crate::delivery::Deliveries;
 use crate::errors::Result;
 
+/// How long a signal waits for requests in flight by default.
+#[napi]
+pub const SHUTDOWN_TIMEOUT_MS: u32 = serving::SHUTDOWN_TIMEOUT.as_millis() as u32;
+
 /// A web server's registration and drain state. `Core.serve` registers the server.
 #[napi]
 pub struct Serving {

@@ -324,7 +324,6 @@ test('grpc: calls follow the instances', async () => {
   await within(until(async () => (await who()) === 'second'), 'the second is called, too');
   await first.deregister();
   await within(has(service, 1), 'the first is gone');
-  // In turn: two of the second in a row mean that the first is not called any more.
   await within(until(async () => (await who()) === 'second' && (await who()) === 'second'), 'only the second is called');
   await start('third');
   await second.update({ weight: 0 });

@@ -10,29 +10,30 @@ import { clientInterceptor, registerResolver } from 'quorate/grpc';
 import { middleware } from 'quorate/http';
 import { interceptor } from 'quorate/undici';
 import { Agent, interceptors, request, Headers as UndiciHeaders } from 'undici';
-import { adapters, apply, client, grpcInstance, httpInstance, listen, open, Shop, stub, unary } from './governance.mjs';
+import { adapters, client, grpcInstance, httpInstance, listen, open, Shop, stub, unary } from './governance.mjs';
 import { name, until } from './server.mjs';
 
-const { DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE } = grpc.status;
+const { INTERNAL, UNAVAILABLE } = grpc.status;
 const replying = (text) => (_, reply) => reply(null, text);
 const echo = ({ headers }, response) => response.end(JSON.stringify(headers));
 
-test('grpc: calls go round robin, whatever the weights and the errors', async () => {
-  const service = name();
+test('grpc: calls follow the weights, and avoid a failing instance', async (t) => {
+  const [service, scheme] = [name(), name()];
   await grpcInstance(service, replying('a'), { weight: 1 });
-  await grpcInstance(service, replying('b'), { weight: 50 });
-  await grpcInstance(service, (_, reply) => reply({ code: INTERNAL, details: 'c' }));
-  const shop = stub(service, null);
+  await grpcInstance(service, replying('b'), { weight: 9 });
+  await grpcInstance(service, (_, reply) => reply({ code: INTERNAL, details: 'c' }), { weight: 9 });
+  registerResolver(open(), grpc, scheme);
+  const shop = new Shop(`${scheme}:///${service}`, grpc.credentials.createInsecure());
+  t.after(() => shop.close());
   const call = () => unary(shop).catch(({ details }) => details);
   const seen = new Set();
   await until(async () => seen.add(await call()).size === 3);
-  let order = '';
-  for (let count = 0; count < 60; count++) order += await call();
-  assert.equal(new Set(order).size, 3);
-  assert.equal(order, order.slice(0, 3).repeat(20));
+  const counts = { a: 0, b: 0, c: 0 };
+  for (let count = 0; count < 300; count++) counts[await call()] += 1;
+  assert.ok(counts.b > 2 * counts.a && counts.c < 30, JSON.stringify(counts));
 });
 
-test('grpc: a round-robin call is reported for the instance that took it', async (t) => {
+test('grpc: a call is reported for the instance that took it', async (t) => {
   const service = name();
   for (const id of ['a', 'b', 'c']) await grpcInstance(service, replying(id), { id, weight: id === 'a' ? 50 : 1 });
   const shop = stub(service, null);
@@ -45,34 +46,32 @@ test('grpc: a round-robin call is reported for the instance that took it', async
   );
 });
 
-test('grpc: calls wait for the first instance', async () => {
+test('grpc: without an instance a call fails, unless it waits for readiness', async () => {
   const service = name();
   const shop = stub(service, null);
-  await client.discover(service);
-  await assert.rejects(unary(shop, 'get', {}, { deadline: Date.now() + 300 }), { code: DEADLINE_EXCEEDED });
-  const waiting = unary(shop);
+  await assert.rejects(unary(shop), { code: UNAVAILABLE, details: new RegExp(service) });
+  const waiting = new Promise((resolve) => {
+    shop.get('request', new grpc.Metadata({ waitForReady: true }), (error, reply) => resolve(error ?? reply));
+  });
   const { served } = await grpcInstance(service, replying('first'));
   assert.equal(await waiting, 'first');
   served.forceShutdown();
   await until(() => unary(shop).catch(({ code }) => code === UNAVAILABLE));
 });
 
-test('grpc: a channel keeps its instances after the client closes, unless a policy routes it', async (t) => {
-  const [plain, routed, scheme, closing] = [name(), name(), name(), open()];
-  for (const service of [plain, routed]) await grpcInstance(service, replying('fine'));
-  await apply(routed, { call: { attempts: 1 } });
+test('grpc: calls fail after the client has closed', async (t) => {
+  const [service, scheme, closing] = [name(), name(), open()];
+  await grpcInstance(service, replying('fine'));
   registerResolver(closing, grpc, scheme);
-  const channel = async (service, ...interceptors) => {
-    const shop = new Shop(`${scheme}:///${service}`, grpc.credentials.createInsecure(), { interceptors });
+  const shops = [[], [clientInterceptor(closing, grpc)]].map(
+    (interceptors) => new Shop(`${scheme}:///${service}`, grpc.credentials.createInsecure(), { interceptors }),
+  );
+  for (const shop of shops) {
     t.after(() => shop.close());
-    await new Promise((resolve) => shop.waitForReady(Number.POSITIVE_INFINITY, resolve));
-    return shop;
-  };
-  const kept = [await channel(plain), await channel(plain, clientInterceptor(closing, grpc))];
-  const failing = await channel(routed);
+    assert.equal(await unary(shop), 'fine');
+  }
   await closing.close();
-  for (const shop of kept) assert.equal(await unary(shop), 'fine');
-  await assert.rejects(unary(failing), { code: UNAVAILABLE, details: /closed/ });
+  for (const shop of shops) await assert.rejects(unary(shop), { code: UNAVAILABLE, details: /closed/ });
 });
 
 test('fetch: a custom fetch gets headers in the form that the caller gave', async () => {

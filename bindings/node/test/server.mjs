@@ -67,10 +67,9 @@ async function isSettled(address) {
     // Not `fetch`, whose global dispatcher and idle connections are the adapter tests' concern.
     get(`http://${address}/metrics`, { agent: false }, (response) => resolve(text(response))).on('error', reject);
   });
-  const number = (pattern, absent) => Number(pattern.exec(metrics)?.[1] ?? absent);
-  // Release 6ea089f reports no cluster version.
-  const supported = number(/max_cluster_version="(\d+)"/, 1);
-  return number(/^quorate_registry_table_epoch (\d+)$/m, 0) > 0 && number(/^quorate_cluster_version (\d+)$/m, 1) >= supported;
+  const number = (pattern) => Number(pattern.exec(metrics)?.[1]);
+  const supported = number(/max_cluster_version="(\d+)"/);
+  return number(/^quorate_registry_table_epoch (\d+)$/m) > 0 && number(/^quorate_cluster_version (\d+)$/m) >= supported;
 }
 
 /** Polls a state that has no event. */

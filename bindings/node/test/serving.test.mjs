@@ -79,6 +79,17 @@ test('a request that never ends delays a signal by drainTimeoutMs, or until a se
   for (const response of responses) await assert.rejects(response.text());
 });
 
+test('by default, a request that never ends lets the process end within the 10 s of docker stop', async () => {
+  const program = await provider('await start({ drainTimeoutMs: undefined })');
+  const response = await hold(program);
+  const signalled = performance.now();
+  program.process.kill('SIGTERM');
+  assert.equal(await program.end(), 'SIGTERM');
+  const elapsed = performance.now() - signalled;
+  assert.ok(elapsed > 7_900 && elapsed < 10_000, `it took ${elapsed} ms`);
+  await assert.rejects(response.text());
+});
+
 test('a program that handles a signal decides when it ends', async () => {
   const program = await provider(`
     process.on('SIGINT', () => console.log('ignored'));

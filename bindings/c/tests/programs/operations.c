@@ -75,11 +75,12 @@ static void elections_and_discovery(void) {
                                   &error));
   RUN(quorate_discover(client, NAME("Db"), SOON, op, &view, &error));
   CHECK(view->instance_count == 1);
-  RUN(quorate_admit(client, NAME("unknown"), NULL, SOON, op, &admission, NULL, &error));
+  RUN(quorate_admit_or_refuse(client, NAME("unknown"), NULL, SOON, op, &admission, NULL, NULL,
+                              &error));
   CHECK(admission != NULL);
   quorate_admission_free(&admission);
   /* Decided from memory, so it ends at once. */
-  OK(quorate_admit(client, "unknown", NULL, SOON, op, &admission, NULL, &error));
+  OK(quorate_admit_or_refuse(client, "unknown", NULL, SOON, op, &admission, NULL, NULL, &error));
 
   quorate_service_t *host = NULL;
   quorate_text_t *name = NULL;

@@ -165,32 +165,32 @@ static void admission(const char *server) {
   quorate_admission_t *first = NULL, *second = NULL;
   int64_t wait = 0;
   FAILS(QUORATE_PERMISSION_DENIED,
-        quorate_admit(client, "governed", NULL, SOON, NULL, &first, &wait, &error));
+        quorate_admit_or_refuse(client, "governed", NULL, SOON, NULL, &first, &wait, NULL, &error));
   CHECK(first == NULL && wait == -1);
 
   quorate_call_t call = call_of("PUT", "/", NULL);
-  OK(quorate_admit(client, "governed", &call, 0, NULL, &first, NULL, &error));
+  OK(quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &first, NULL, NULL, &error));
   CHECK(!quorate_admission_audited(first));
   FAILS(QUORATE_RESOURCE_EXHAUSTED,
-        quorate_admit(client, "governed", &call, 0, NULL, &second, NULL, &error));
+        quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &second, NULL, NULL, &error));
   quorate_admission_free(&first);
-  OK(quorate_admit(client, "governed", &call, 0, NULL, &second, NULL, &error));
+  OK(quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &second, NULL, NULL, &error));
   call.caller = "default/web\xff";
   FAILS(QUORATE_PERMISSION_DENIED,
-        quorate_admit(client, "governed", &call, 0, NULL, &first, NULL, &error));
+        quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &first, NULL, NULL, &error));
 
   call = call_of("GET", "/export", &(quorate_label_t){"user", "ada"});
-  OK(quorate_admit(client, "governed", &call, 0, NULL, &first, NULL, &error));
+  OK(quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &first, NULL, NULL, &error));
   quorate_admission_free(&first);
   FAILS(QUORATE_RESOURCE_EXHAUSTED,
-        quorate_admit(client, "governed", &call, 0, NULL, &first, &wait, &error));
+        quorate_admit_or_refuse(client, "governed", &call, 0, NULL, &first, &wait, NULL, &error));
   CHECK(wait > 1800000 && wait <= 3600000);
 
   quorate_policy_t *policy = NULL;
   OK(quorate_policy(client, "governed", &policy, &error));
   CHECK(policy->revision > 0 && strstr(policy->json, "\"default/governed\"") != NULL);
   quorate_policy_free(&policy);
-  OK(quorate_admit(client, "ungoverned", NULL, SOON, NULL, &first, NULL, &error));
+  OK(quorate_admit_or_refuse(client, "ungoverned", NULL, SOON, NULL, &first, NULL, NULL, &error));
   quorate_admission_free(&first);
   OK(quorate_policy(client, "ungoverned", &policy, &error));
   CHECK(policy == NULL);
@@ -224,7 +224,8 @@ static void headers(void) {
         !may_retry);
   CHECK(quorate_grpc_status_outcome(8, "message larger than max", NULL, NULL, NULL) ==
         QUORATE_OUTCOME_OK);
-  CHECK(quorate_grpc_outcome(8, "250", &wait) == QUORATE_OUTCOME_OVERLOADED && wait == 250);
+  CHECK(quorate_grpc_status_outcome(8, NULL, "250", &wait, NULL) == QUORATE_OUTCOME_OVERLOADED &&
+        wait == 250);
   OK(quorate_certificate_caller(TEXT("no certificate"), &text, &error));
   CHECK(was(&text, NULL));
   FAILS(QUORATE_INVALID_ARGUMENT, quorate_baggage_lane("lane=a", NULL, &error));

@@ -187,11 +187,11 @@ export class Attempts {
       'quorate.lane': pick.lane ?? undefined,
       'quorate.fallback': pick.fallback ?? undefined,
     });
-    return new Attempt(pick, this.headers(span), span, span?.headers.traceparent ?? this.#propagated.traceparent);
+    return new Attempt(pick, this.#headers(span), span, span?.headers.traceparent ?? this.#propagated.traceparent);
   }
 
   /** The headers in which an attempt differs from the request. An empty value removes one. */
-  headers(span?: ClientSpan): Attempt['headers'] {
+  #headers(span: ClientSpan | undefined): Attempt['headers'] {
     const changes: Attempt['headers'] = {};
     const set = (name: string, value = ''): void => {
       if (value !== (this.request.header(name) ?? '')) changes[name] = value;

@@ -9,7 +9,6 @@ import { hostAndPort } from './attempts.js';
 import { registerBalancer } from './grpc/balancer.js';
 import { checkVersion, configSelector } from './grpc/call.js';
 import type { Grpc } from './grpc/call.js';
-import { Target } from './grpc/target.js';
 
 export type { OutgoingRequest } from './attempts.js';
 export { clientInterceptor } from './grpc/client.js';
@@ -22,9 +21,9 @@ export type { MiddlewareOptions } from './provider.js';
 const PAUSE = 1_000;
 
 /**
- * Makes `quorate:///shop` a target for clients of `grpc`, the module `@grpc/grpc-js`. Without a policy, calls
- * go round robin to the instances of the service `shop`. With one, `client` picks the instance, and the
- * policy's `timeout` applies. `scheme`: another name than `quorate`, for a second client.
+ * Makes `quorate:///shop` a target for clients of `grpc`, the module `@grpc/grpc-js`. `client` picks an
+ * instance of the service `shop` for each call, and its policy's `timeout` applies.
+ * `scheme`: another name than `quorate`, for a second client.
  *
  * Retries, `try_timeout`, labels, spans and the context of the current request need `clientInterceptor`.
  */
@@ -35,7 +34,6 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
   class Resolver implements experimental.Resolver {
     readonly #listener: experimental.ResolverListener;
     readonly #service: string;
-    readonly #target: Target;
     readonly #selector: experimental.ConfigSelector;
     #events: Stream<ServiceEvent> | undefined;
     #again: NodeJS.Timeout | undefined;
@@ -43,8 +41,7 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
     constructor(target: experimental.GrpcUri, listener: experimental.ResolverListener, _options: ChannelOptions) {
       this.#listener = listener;
       this.#service = target.path;
-      this.#target = new Target(client, target.path);
-      this.#selector = configSelector(grpc, this.#target);
+      this.#selector = configSelector(grpc, client, target.path);
     }
 
     /** Follows the service, if it does not already: what changes is told without asking. */
@@ -73,7 +70,6 @@ export function registerResolver(client: Client, grpc: Grpc, scheme = 'quorate')
       const up = view.instances.filter(
         ({ status, weight, metadata }) => (status === 'up' || 'quorate.standby' in metadata) && weight > 0,
       );
-      this.#target.update(up);
       const endpoints = up.map(({ address }) => ({ addresses: [hostAndPort(address)] }));
       const { statusOrFromValue, CHANNEL_ARGS_CONFIG_SELECTOR_KEY } = grpc.experimental;
       const attributes = { [CHANNEL_ARGS_CONFIG_SELECTOR_KEY]: this.#selector };

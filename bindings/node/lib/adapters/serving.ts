@@ -9,6 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Client } from '../client.js';
 import { InvalidArgumentError } from '../errors.js';
 import { warn } from '../logs.js';
+import { native } from '../native.js';
 import { callable, type Duration, known, type Parsed } from '../options.js';
 import { atMost } from '../waiting.js';
 import { Connections } from './connections.js';
@@ -21,7 +22,7 @@ export interface ServingOptions extends ServeOptions {
   /** Signals at which the server is drained and closed. Unless the program handles the signal, it then ends the
    * process. By default SIGTERM and SIGINT, unless the program handles them: SIGTERM then only deregisters. */
   signals?: NodeJS.Signals | readonly NodeJS.Signals[] | undefined;
-  /** How long such a signal waits for requests in flight; 20,000 ms by default. */
+  /** How long such a signal waits for requests in flight; 8,000 ms by default. */
   drainTimeoutMs?: Duration | undefined;
 }
 
@@ -68,7 +69,7 @@ export class Serving {
     options: Parsed<ServingOptions>,
     closeApplication: () => unknown = () => server.listening && server.close(),
   ) {
-    const { signals, drainTimeoutMs = 20_000, ...register } = options;
+    const { signals, drainTimeoutMs = native.SHUTDOWN_TIMEOUT_MS, ...register } = options;
     this.#server = server;
     this.registering = new Registering(client, service, server.address(), register, workerNumber(server));
     announceAfter(this.registering.registered);

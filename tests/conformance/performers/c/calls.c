@@ -248,8 +248,9 @@ static void admit(struct command *command) {
   if (of != NULL && ready(command)) {
     struct thing made = {.kind = ADMISSION};
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_admit(of->client, service, &call.attributes, QUORATE_NO_LIMIT,
-                                        command->cancel, &made.admission, NULL, &error);
+    quorate_code_t code =
+        quorate_admit_or_refuse(of->client, service, &call.attributes, QUORATE_NO_LIMIT,
+                                command->cancel, &made.admission, NULL, NULL, &error);
     if (succeeded(command, code, &error)) name_it(as, made);
   }
   let_go(of);

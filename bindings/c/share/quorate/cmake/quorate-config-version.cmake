@@ -1,4 +1,4 @@
-# The version is that of the header beside it. A release serves the programs of every older one.
+# The version is that of the header beside it. It satisfies a request for that version or a lower one.
 file(STRINGS "${CMAKE_CURRENT_LIST_DIR}/../../../include/quorate.h" _quorate_line
   REGEX "^#define QUORATE_VERSION \"")
 string(REGEX REPLACE ".*\"(.*)\".*" "\\1" PACKAGE_VERSION "${_quorate_line}")

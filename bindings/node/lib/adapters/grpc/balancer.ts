@@ -1,13 +1,19 @@
-/** A grpc-js load balancer that keeps a connection to each instance, and sends calls round robin or by their picks. */
+/** A grpc-js load balancer that keeps a connection to each instance, and sends each call to its pick. */
 
 import type { ChannelOptions, experimental, ServiceConfig } from '@grpc/grpc-js';
+import { hostAndPort } from '../attempts.js';
 import { type Connection, calls, type Grpc } from './call.js';
-import { keyOf } from './target.js';
 
 const NAME = 'quorate';
 
 /** How often a call that waits for readiness picks again: a change of policy is no event of the channel. */
 const REPICK_INTERVAL_MS = 1_000;
+
+/** Identifies an address in the form of either Quorate or grpc-js. */
+function keyOf(address: string | { host: string; port: number }): string {
+  const { host, port } = typeof address === 'string' ? hostAndPort(address) : address;
+  return `${host} ${port}`;
+}
 
 /** Registers the balancer, and returns the service config that selects it. */
 export function registerBalancer(grpc: Grpc): ServiceConfig {
@@ -39,8 +45,6 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
     readonly #channel: experimental.ChannelControlHelper;
     readonly #leaves = new Map<string, experimental.LeafLoadBalancer>();
     #lastError: string | null = null;
-    /** Starts at random, so that new channels do not all begin with the same instance. */
-    #turn = Math.floor(Math.random() * 2 ** 20);
     #updating = false;
     #repick: NodeJS.Timeout | undefined;
 
@@ -84,31 +88,16 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
     pick(args: experimental.PickArgs): experimental.PickResult {
       const call = calls.get(args.extraPickInfo);
       if (call === undefined) return this.#fail(args, 'the channel has no quorate resolver');
-      const { unrouted } = call;
-      const down = this.#allFailed();
-      let failure = `no instance can be reached: ${this.#lastError}`;
-      // A round-robin call picks here only to report that it found no instance.
-      if (!unrouted || call.intercepted || down) {
-        try {
-          const address = call.choose((candidate) => this.#connection(candidate));
-          const chosen = address === null ? undefined : this.#leaves.get(keyOf(address));
-          if (chosen?.getConnectivityState() === READY) {
-            call.send(args.metadata);
-            return chosen.getPicker().pick(args);
-          }
-          if (address !== null && (!unrouted || down)) return queue;
-        } catch (error) {
-          failure = error instanceof Error ? error.message : String(error);
-        }
+      try {
+        const address = call.choose((candidate) => this.#connection(candidate));
+        if (address === null) return this.#fail(args, `no instance can be reached: ${this.#lastError}`);
+        const chosen = this.#leaves.get(keyOf(address));
+        if (chosen?.getConnectivityState() !== READY) return queue;
+        call.send(args.metadata);
+        return chosen.getPicker().pick(args);
+      } catch (error) {
+        return this.#fail(args, error instanceof Error ? error.message : String(error));
       }
-      // Like grpc-js's `round_robin`, a call without a policy waits while the service has no instances.
-      if (!unrouted || (down && this.#leaves.size > 0)) return this.#fail(args, failure);
-      const ready = [...this.#leaves].filter(([, leaf]) => leaf.getConnectivityState() === READY);
-      const next = ready[this.#turn % ready.length];
-      if (next === undefined) return queue;
-      this.#turn += 1;
-      call.sendTo(next[0], args.metadata);
-      return next[1].getPicker().pick(args);
     }
 
     exitIdle(): void {}
@@ -127,10 +116,6 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
 
     #inState(state: number): experimental.LeafLoadBalancer[] {
       return [...this.#leaves.values()].filter((leaf) => leaf.getConnectivityState() === state);
-    }
-
-    #allFailed(): boolean {
-      return this.#inState(TRANSIENT_FAILURE).length === this.#leaves.size;
     }
 
     #connection(address: string): Connection {
@@ -156,7 +141,7 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
       this.#updating = true;
       for (const leaf of this.#inState(IDLE)) leaf.exitIdle();
       this.#updating = false;
-      const failed = this.#allFailed();
+      const failed = this.#inState(TRANSIENT_FAILURE).length === this.#leaves.size;
       const unready = this.#leaves.size === 0 ? IDLE : failed ? TRANSIENT_FAILURE : CONNECTING;
       const state = this.#inState(READY).length > 0 ? READY : unready;
       this.#channel.updateState(state, this, failed ? this.#lastError : null);

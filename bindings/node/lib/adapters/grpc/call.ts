@@ -1,11 +1,11 @@
 /** One call on a gRPC channel: its pick, the policy's deadline, and the report of its status. */
 
 import type { experimental, Metadata, StatusObject } from '@grpc/grpc-js';
-import { InvalidArgumentError, QuorateError } from '../../errors.js';
+import type { Client } from '../../client.js';
+import { InvalidArgumentError } from '../../errors.js';
 import { native } from '../../native.js';
 import type { Pick } from '../../pick.js';
 import { type Attempt, Attempts, type OutgoingRequest, REFUSED_HEADER } from '../attempts.js';
-import { keyOf, type Target } from './target.js';
 
 /** The module `@grpc/grpc-js`. The host passes it in, because it must be the copy that the host uses. */
 export type Grpc = typeof import('@grpc/grpc-js');
@@ -49,16 +49,15 @@ export function outgoing(path: string, metadata: Metadata): OutgoingRequest {
   return { method: 'POST', path, header: (name) => textOf(metadata, name) };
 }
 
-/** Starts a `ChannelCall` for each call on a channel to `target`. */
-export function configSelector(grpc: Grpc, target: Target): experimental.ConfigSelector {
+/** Starts a `ChannelCall` for each call on a channel to `service`. */
+export function configSelector(grpc: Grpc, client: Client, service: string): experimental.ConfigSelector {
   // A call that waited for the resolver arrives here in the context of another one.
   const traits = { idempotent: false, repeatable: false, inherits: false };
   return {
     invoke(path, metadata) {
       const intercepted = (metadata.getOptions() as { [CALL]?: ChannelCall })[CALL];
-      const call =
-        intercepted ?? new ChannelCall(grpc, new Attempts(target.client, outgoing(path, metadata), {}, traits));
-      const remainingMs = call.start(target);
+      const call = intercepted ?? new ChannelCall(grpc, new Attempts(client, outgoing(path, metadata), {}, traits));
+      const remainingMs = call.start(service);
       const timeout =
         remainingMs === null ? undefined : grpc.experimental.parseDuration(`${(remainingMs / 1000).toFixed(3)}s`);
       const pickInformation = {};
@@ -104,7 +103,7 @@ export class ChannelCall {
   readonly #attempts: Attempts;
   readonly #onStart: (() => void) | undefined;
   /** Set by `start`. */
-  #target!: Target;
+  #service!: string;
   /** Why `start` got no pick. A second pick would count the failure twice. */
   #startError: unknown;
   #pick: Pick | null;
@@ -121,21 +120,11 @@ export class ChannelCall {
     this.#onStart = onStart;
   }
 
-  /** Whether `clientInterceptor` made the call. */
-  get intercepted(): boolean {
-    return this.#onStart !== undefined;
-  }
-
-  /** Whether any instance may take the call, because the service has no policy. */
-  get unrouted(): boolean {
-    return !this.#ended && this.#attempts.retried === 0 && !this.#target.hasPolicy();
-  }
-
-  /** Picks, unless the call goes round robin, and returns what is left of the policy's `timeout`. */
-  start(target: Target): number | null {
-    this.#target = target;
+  /** Picks, and returns what is left of the policy's `timeout`. */
+  start(service: string): number | null {
+    this.#service = service;
     try {
-      if (this.intercepted || !this.unrouted) this.#pick ??= this.#attempts.pick(target.service);
+      this.#pick ??= this.#attempts.pick(service);
     } catch (error) {
       this.#startError = error;
     }
@@ -158,7 +147,7 @@ export class ChannelCall {
       this.#release();
     }
     const skipped: string[] = [];
-    let pick = this.#pick ?? this.#attempts.pick(this.#target.service);
+    let pick = this.#pick ?? this.#attempts.pick(this.#service);
     this.#pick = null;
     while (pick !== null) {
       const state = connection(pick.address);
@@ -175,32 +164,15 @@ export class ChannelCall {
         pick.release();
       }
       skipped.push(pick.id);
-      pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#target.service, skipped) : null;
+      pick = skipped.length < MAX_SKIPPED ? this.#attempts.pick(this.#service, skipped) : null;
     }
     return this.#pick?.address ?? null;
   }
 
   /** The call goes to the chosen instance with this metadata. */
   send(metadata: Metadata): void {
-    if (this.#pick !== null) this.#attempt = this.#begin(this.#pick);
-    const headers = this.#attempt?.headers ?? this.#attempts.headers();
-    for (const [name, value] of Object.entries(headers)) setText(metadata, name, value);
-  }
-
-  /**
-   * The call goes to an address that the channel chose. Only a pick can report it, so all other instances are
-   * excluded. If the client has closed or avoids this instance, the call is sent without a report.
-   */
-  sendTo(key: string, metadata: Metadata): void {
-    this.#release();
-    this.#unreachable = null;
-    try {
-      this.#pick = this.#attempts.pick(this.#target.service, this.#target.others(key));
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-    }
-    if (this.#pick !== null && keyOf(this.#pick.address) !== key) this.#hold(null);
-    this.send(metadata);
+    this.#attempt = this.#begin(this.#pick as Pick);
+    for (const [name, value] of Object.entries(this.#attempt.headers)) setText(metadata, name, value);
   }
 
   responded(): void {

@@ -59,7 +59,7 @@ public final class TestServer implements AutoCloseable {
     }
   }
 
-  /** Zero if absent: release 6ea089f reports no cluster version. */
+  /** Zero if absent. */
   private static long numberAfter(String prefix, String metrics) {
     Matcher found = Pattern.compile(Pattern.quote(prefix) + "(\\d+)").matcher(metrics);
     return found.find() ? Long.parseLong(found.group(1)) : 0;

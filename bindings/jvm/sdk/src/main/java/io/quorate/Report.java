@@ -17,12 +17,15 @@ public record Report(Outcome outcome, Optional<Duration> retryAfter) {
     return decode(Jni.httpOutcome(status, retryAfter));
   }
 
-  /** The report for a gRPC status code and the trailer {@code grpc-retry-pushback-ms}. */
-  public static Report ofGrpc(int code, @Nullable String pushback) {
-    return decode(Jni.grpcOutcome(code, pushback));
+  /**
+   * The report for a gRPC status and the trailer {@code grpc-retry-pushback-ms}. A message over a
+   * size limit is no overload.
+   */
+  public static Report ofGrpc(int code, @Nullable String message, @Nullable String pushback) {
+    return decode(Jni.grpcOutcome(code, message, pushback));
   }
 
-  static Report decode(long encoded) {
+  private static Report decode(long encoded) {
     long nanos = (encoded >> 8) - 1;
     return new Report(
         Outcome.ofNumber((int) (encoded & 0xff)),

@@ -29,15 +29,10 @@ public record Verdict(Report report, int status, boolean marked) {
     return new Verdict(report, status, header.apply(REFUSED_HEADER) != null);
   }
 
-  /** The verdict on a gRPC call with these trailers. */
-  public static Verdict ofGrpc(int code, Function<String, @Nullable String> trailer) {
-    return ofGrpc(code, null, trailer);
-  }
-
-  /** The same with the status message: a message over a size limit is no overload. */
+  /** The verdict on a gRPC call with this status and these trailers. */
   public static Verdict ofGrpc(
       int code, @Nullable String message, Function<String, @Nullable String> trailer) {
-    Report report = Report.decode(Jni.grpcOutcome(code, message, trailer.apply(PUSHBACK)));
+    Report report = Report.ofGrpc(code, message, trailer.apply(PUSHBACK));
     return new Verdict(report, code, trailer.apply(REFUSED_HEADER) != null);
   }
 

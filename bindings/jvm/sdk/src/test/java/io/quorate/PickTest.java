@@ -129,9 +129,11 @@ class PickTest {
     assertEquals(new Report(Outcome.OK, Optional.empty()), Report.ofHttp(404, null));
     assertEquals(Outcome.FAIL, Report.ofHttp(500, null).outcome());
     assertEquals(Outcome.TIMEOUT, Report.ofHttp(504, null).outcome());
-    assertEquals(Outcome.CANCELLED, Report.ofGrpc(1, null).outcome());
+    assertEquals(Outcome.CANCELLED, Report.ofGrpc(1, null, null).outcome());
+    assertEquals(Outcome.OK, Report.ofGrpc(8, "message larger than max", null).outcome());
     assertEquals(
-        new Report(Outcome.OVERLOADED, Optional.of(Duration.ofMillis(7))), Report.ofGrpc(8, "7"));
+        new Report(Outcome.OVERLOADED, Optional.of(Duration.ofMillis(7))),
+        Report.ofGrpc(8, null, "7"));
   }
 
   @Test

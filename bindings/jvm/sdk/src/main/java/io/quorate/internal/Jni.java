@@ -88,11 +88,6 @@ public final class Jni {
   }
 
   /** As {@link #httpOutcome}, for a gRPC status and its {@code grpc-retry-pushback-ms}. */
-  public static long grpcOutcome(int code, @Nullable String pushback) {
-    return grpcOutcome(code, null, pushback);
-  }
-
-  /** The same with the status message. */
   public static long grpcOutcome(int code, @Nullable String message, @Nullable String pushback) {
     return nativeGrpcOutcome(code, utf8(message), utf8(pushback));
   }

@@ -129,7 +129,7 @@ class NativeTest {
   void anOutcomeCarriesItsDelay() {
     assertEquals(0, Jni.httpOutcome(200, null));
     assertEquals(2_000_000_000L, (Jni.httpOutcome(429, "2") >> 8) - 1);
-    assertTrue(Jni.grpcOutcome(8, Long.toString(Long.MAX_VALUE)) >> 8 > 0);
+    assertTrue(Jni.grpcOutcome(8, null, Long.toString(Long.MAX_VALUE)) >> 8 > 0);
   }
 
   private static Value register(String service, String id) throws Exception {
