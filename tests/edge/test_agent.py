@@ -67,7 +67,12 @@ class Host:
         def found():
             entries = self.get(f"health/service/{service}") or []
             worst = ["critical", "warning", "passing"].index
-            return {one["Service"]["Address"]: min((c["Status"] for c in one["Checks"]), key=worst) for one in entries}
+            return {
+                one["Service"]["Address"] or one["Node"]["Address"]: min(
+                    (c["Status"] for c in one["Checks"]), key=worst
+                )
+                for one in entries
+            }
 
         until(f"{service} is {statuses}", lambda: found() == statuses)
 
@@ -165,20 +170,22 @@ def test_checks_run_on_the_host_and_the_members_stand_in(hosts):
         a.http(f"127.0.0.1:81/{code}", "POST")
         member.expect("inner0", {a.ip: status})
 
+    a.register("late", Check=tcp | {"TCP": "localhost:83"})
     a.server.kill()
+    a.start(sys.executable, "-c", PROGRAM, a.ip, 83)
+    until("a member's probe passes", lambda: member.get("health/checks/late")[0]["Status"] == "passing")
+    # The host is lost before a member's failures on loopback count.
     member.expect("inner0", {a.ip: "critical"})
-    assert any("edge node" in check["Output"] for check in member.get("health/checks/inner0"))
-    member.expect("outer", {a.ip: "passing"})
+    assert {check["Status"] for check in member.get("health/checks/inner0")} == {"passing"}
     a.server.start()
     member.expect("inner0", {a.ip: "passing"})
 
 
-@pytest.mark.parametrize("rules", ["legacy", "current", "exact"])
 @pytest.mark.usefixtures("hosts")
-def test_containers_with_one_address_belong_to_their_hosts_and_a_pools_client_to_none(servers, rules):
+def test_containers_with_one_address_belong_to_their_hosts_and_a_pools_client_to_none(servers):
     member, bridge = Host(servers, 1), "172.17.0.1"
     consul = "--listen-consul", "0.0.0.0:8500"
-    flags = f"--listen-client {member.ip}:2379 --listen-peer {member.ip}:2380 --protocol-rules {rules}"
+    flags = f"--listen-client {member.ip}:2379 --listen-peer {member.ip}:2380"
     member.server = member.start(QUORATE, "serve", *flags.split(), *consul, *FLAGS)
     member.wait()
     a, b, *pool = (Host(servers, number, member) for number in (7, 8, 9, 10))
@@ -193,14 +200,14 @@ def test_containers_with_one_address_belong_to_their_hosts_and_a_pools_client_to
     assert b.put("check/pass/service:web", at=bridge) == 200
     member.expect("web", {a.ip: "critical", b.ip: "passing"})
     nodes = [one["Node"] for one in member.get("catalog/service/web")]
-    assert nodes == [one.ip if rules == "legacy" else f"host-{one.ip}" for one in (a, b)]
+    assert nodes == [f"host-{one.ip}" for one in (a, b)]
     assert a.put("service/deregister/web", at=bridge) == 200
     status, text = a.http(f"{bridge}:8500/v1/agent/service/deregister/web", "PUT")
-    assert (status, "--protocol-rules" in text, a.get("agent/services", bridge)) == (404, True, {})
+    assert (status, "Another host" in text, a.get("agent/services", bridge)) == (404, True, {})
     member.expect("web", {b.ip: "passing"})
 
     a.register("bare", bridge)
-    assert [one["Address"] for one in member.get("catalog/service/bare")] == [a.ip if rules == "exact" else bridge]
+    assert [one["Address"] for one in member.get("catalog/service/bare")] == [a.ip]
 
     for one in pool:
         a.register("pooled", one.ip, Address="shop.test", Check={"TTL": "10m"})

@@ -11,7 +11,6 @@ from consul_support import Agent, Backend
 from edge_support import PASSWORD, as_root, edge, enable_auth
 from servers import until
 
-EXACT = "--protocol-rules", "exact"
 TTL = {"TTL": "10m"}
 
 
@@ -110,7 +109,7 @@ def test_a_host_that_is_cut_off_is_served_and_the_members_catch_up(servers):
         assert own_checks(near)["_node_maintenance"] == "critical"
         near.put("maintenance?enable=false")
         # Only the members know the registrations of a client behind a proxy.
-        assert near.http("agent/services", X_Forwarded_For="10.0.0.1")[0] == 503
+        assert near.http("agent/services", X_Forwarded_For="10.0.0.1")[0] == 500
     member.until("web", {"beating": "warning", "probed": "passing", "resting": "critical", "new": "passing"})
     assert member.checks("web", "Output")["service:beating"] == "busy"
 
@@ -189,8 +188,8 @@ def test_a_restart_of_the_servers_changes_no_status(servers, at_edge, end):
     until("the warm-up is over", is_complete)
 
 
-def test_under_the_exact_rules_only_the_edge_node_ends_a_ttl(servers):
-    member, near, cable = start(servers, *EXACT)
+def test_only_the_edge_node_ends_a_ttl(servers):
+    member, near, cable = start(servers)
     for name in "beating", "silent":
         near.register({"Name": name, "Check": {"TTL": "1s"}})
     near.register({"Name": "beating", "ID": "two", "Checks": [{"TTL": "1s"}, TTL | {"Status": "passing"}]})
@@ -208,8 +207,8 @@ def test_under_the_exact_rules_only_the_edge_node_ends_a_ttl(servers):
     member.until("beating", {"beating": "critical", "two": "critical"})
 
 
-def test_under_the_exact_rules_a_ttl_ends_after_a_restart_of_its_edge_node(servers):
-    member, near, _ = start(servers, *EXACT)
+def test_a_ttl_ends_after_a_restart_of_its_edge_node(servers):
+    member, near, _ = start(servers)
     near.register({"Name": "web", "Check": {"TTL": "2s"}})
     near.put("check/pass/service:web")
     restart(near)
@@ -218,7 +217,7 @@ def test_under_the_exact_rules_a_ttl_ends_after_a_restart_of_its_edge_node(serve
 
 
 def test_an_edge_node_that_leaves_lists_its_host_until_its_end(servers):
-    _, near, _ = start(servers, *EXACT)
+    _, near, _ = start(servers)
     near.put("maintenance?enable=true")
     for _ in range(3):
         near.server.process.terminate()
@@ -229,8 +228,8 @@ def test_an_edge_node_that_leaves_lists_its_host_until_its_end(servers):
 
 
 @pytest.mark.parametrize("ends_sessions", [False, True])
-def test_under_the_exact_rules_an_edge_node_that_stops_leaves_at_once(servers, ends_sessions):
-    member, near, _ = start(servers, *EXACT, edge_flags=[f"--consul-leave-ends-sessions={str(ends_sessions).lower()}"])
+def test_an_edge_node_that_stops_leaves_at_once(servers, ends_sessions):
+    member, near, _ = start(servers, edge_flags=[f"--consul-leave-ends-sessions={str(ends_sessions).lower()}"])
     near.register({"Name": "web", "Port": 1, "Check": TTL | {"Status": "passing"}})
     near.write("session/create", {})
     member.until("web", {"web": "passing"})
@@ -245,25 +244,12 @@ def test_under_the_exact_rules_an_edge_node_that_stops_leaves_at_once(servers, e
     member.until("web", {"web": "passing"})
 
 
-def test_under_the_current_rules_an_edge_node_that_stops_changes_nothing(servers):
+def test_an_edge_node_that_has_not_joined_fails_with_500(servers):
     member, near, _ = start(servers)
-    near.register({"Name": "web"})
-    near.server.stop()
-    member.until("web", {"web": "passing"})
-
-
-@pytest.mark.parametrize(
-    ("rules", "flags", "status"),
-    [(EXACT, ["--state-file", "state"], 500), (EXACT, EXACT, 500), ((), ["--state-file", "state"], 503)],
-)
-def test_an_edge_node_that_has_not_joined_fails_by_the_rules_that_it_knows(servers, rules, flags, status):
-    member, near, _ = start(servers, *rules, edge_flags=flags)
-    if "state" in flags:
-        until("the state is saved", (servers.directory / "state").exists)
     member.server.kill()
     near.server.kill()
     near.server.start()
-    assert until("it responds", lambda: near.http("kv/key")[0]) == status
+    assert until("it responds", lambda: near.http("kv/key")[0]) == 500
 
 
 def test_a_hundred_of_traefiks_tags_are_accepted(servers):

@@ -6,7 +6,7 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from consul_support import Agent, Backend, agents
+from consul_support import Backend, agents
 from servers import QUORATE, TIMEOUT, run, until
 
 
@@ -210,21 +210,3 @@ def test_an_instances_health_is_a_status_code(agent):
         status, text = agent.http("agent/health/service/id/coded-1")
         assert (status, json.loads(text)["AggregatedStatus"]) == expected
     assert agent.http("agent/health/service/id/coded")[0] == 404
-
-
-def test_cluster_version_4_gets_only_what_its_members_understand(servers):
-    server = servers.member("serve", "--listen-consul", address := servers.address(), "--max-cluster-version", 4)
-    agent, backend = Agent(address, server.start().wait(version=4)), Backend(servers)
-    check = {"HTTP": f"{backend.url}/up?a=b", "Interval": "100ms", "Notes": "ignored"}
-    agent.register({"Name": "web", "Check": check, "EnableTagOverride": True})
-    agent.until("web", {"web": "passing"})
-    assert backend.paths[0] == "/up?a=b"
-    [instance] = json.loads(server.http("/v1/services/web")[1])["instances"]
-    record = json.loads(instance["metadata"]["consul.registration"])
-    assert (set(record), set(record["check"])) == (
-        {"check", "weights", "changed_at_ms"},
-        {"id", "name", "kind", "target"},
-    )
-    for fields in ({"Checks": [check, check]}, {"Check": check | {"Header": {"A": ["b"]}}}):
-        assert "cluster version 5" in agent.register({"Name": "web"} | fields, expect=400)
-    assert "cluster version 5" in agent.put("check/register", check | {"Name": "c", "ServiceID": "web"}, expect=400)

@@ -41,7 +41,7 @@ def test_any_member_serves_a_registration_and_a_minority_goes_on(servers):
     one.put("check/pass/service:ttl")
     one.put("service/deregister/undone")
     probed = {"Name": "web", "ID": "probed", "Check": {"HTTP": Backend(servers).url, "Interval": "1s"}}
-    assert "quorum" in one.register(probed, expect=503)
+    assert "quorum" in one.register(probed, expect=500)
     one.register({"Name": "web", "ID": "moved", "Port": 2})
     for name in STOPPING:
         one.put(f"service/deregister/{name}")
@@ -84,14 +84,14 @@ def test_registrations_outlast_a_restart_and_no_list_is_shorter_meanwhile(server
     agent.server.command += ["--registry-warm-up", "10m"]
     agent.server.start().wait()
     for path in ("health/service/web", "catalog/services", "health/state/any?index=1&wait=50ms"):
-        assert agent.http(path)[0] == 503
+        assert agent.http(path)[0] == 500
 
     with ThreadPoolExecutor() as pool:
         blocked = pool.submit(agent.http, "health/service/web?index=1")
         with pytest.raises(TimeoutError):
             blocked.result(0.3)
         assert agent.server.stop() == 0
-        assert blocked.result(60)[0] == 503
+        assert blocked.result(60)[0] == 500
 
     agent.server.command[-1] = "1s"
     agent.server.start().wait()

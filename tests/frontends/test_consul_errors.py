@@ -74,4 +74,4 @@ def test_a_lost_quorum(servers: Servers) -> None:
     other.server.kill()
     until("there is no leader", lambda: agent.get("status/leader") == "")
     for path in ["kv/a", "catalog/register"]:
-        assert "No cluster leader" in agent.write(path, {"Node": "db", "Address": "10.0.0.9"}, 503)
+        assert "No cluster leader" in agent.write(path, {"Node": "db", "Address": "10.0.0.9"}, 500)

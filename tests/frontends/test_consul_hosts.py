@@ -22,7 +22,7 @@ def listed(agent, service):
     entries = agent.get(f"health/service/{service}")
     assert all(entry["Service"]["ID"] == service for entry in entries)
     return {
-        int(entry["Service"]["Address"].split(".")[-1]): min(check["Status"] for check in entry["Checks"])
+        int(entry["Node"]["Address"].split(".")[-1]): min(check["Status"] for check in entry["Checks"])
         for entry in entries
     }
 

@@ -37,7 +37,7 @@ def test_changes_are_served_after_a_restart_and_stored_when_the_quorum_returns(s
     isolate(one, two, three)
 
     (one.server.data / "consul-pending").write_text("a file, where the directory belongs")
-    assert "disk" in register(one, "unsaved", expect=503)
+    assert "disk" in register(one, "unsaved", expect=500)
     (one.server.data / "consul-pending").unlink()
     for name in ("new", "moved", "replaced", "undone"):
         register(one, name, 2)

@@ -141,29 +141,18 @@ def test_without_operate_a_redirect_stays_on_the_checks_address(agent, servers):
     agent.put("service/deregister/shop", **SHOP)
 
 
-def test_a_probe_of_cluster_version_4_stays_on_its_address_too(servers):
-    [agent], own, neighbour = (
-        agents(servers, 1, "--bcrypt-cost", "4", "--max-cluster-version", "4"),
-        Backend(servers),
-        Backend(servers),
-    )
-    for command in (
-        "role add shop",
-        "role grant-service shop discover,register shop",
-        "user add shop",
-        "user grant-role shop shop",
-        "user add root",
-        "auth enable",
-    ):
-        agent.server.quorate(*command.split(), stdin="pass:word\n")
+def test_a_stored_probe_without_a_request_stays_on_its_address_too(agent, servers):
+    """Cluster version 4 stored a check as its instance's plain probe."""
+    own, neighbour = Backend(servers), Backend(servers)
     own.redirects = {"/port": (302, neighbour.url), "/path": (302, "/up")}
+    address, root = f"127.0.0.1:{own.port}", os.environ | {"QUORATE_PASSWORD": "pass:word"}
     for name in ("port", "path"):
-        agent.register(
-            {"Name": "shop", "ID": name, "Check": {"HTTP": f"{own.url}/{name}", "Interval": "100ms"}}, **SHOP
-        )
+        record = {"check": {"id": name, "name": name, "kind": "http", "target": address}, "weights": [100, 100]}
+        command = f"persistent add plain {address} --id {name} --probe http:/{name} --interval 100ms --user root"
+        agent.server.quorate(*command.split(), "--metadata", f"consul.registration={json.dumps(record)}", env=root)
     until("it has been probed twice", lambda: own.paths.count("/port") > 1)
     assert not neighbour.paths
-    agent.until("shop", {"port": "critical", "path": "passing"}, **SHOP)
+    agent.until("plain", {"port": "critical", "path": "passing"}, **ROOT)
 
 
 def test_only_root_can_copy_a_checks_secrets(agent, servers):

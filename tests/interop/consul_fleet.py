@@ -1,4 +1,4 @@
-"""A cluster with `--protocol-rules exact`, and named hosts on which an edge node is Consul's agent."""
+"""A cluster, and named hosts on which an edge node is Consul's agent."""
 
 import os
 
@@ -51,8 +51,7 @@ def start_fleet(servers):
     _, (*hosts, cluster) = start_hosts(servers, 4, NamedHost)
     names = "".join(f"{host.ip} {host.name}\n" for host in (*hosts, cluster))
     (servers.directory / "hosts").write_text(f"127.0.0.1 localhost\n{names}")
-    flags = "--protocol-rules", "exact", "--registry-warm-up", "1s"
-    members = cluster.cluster("serve", 3, *flags, binary=[*cluster.launcher, QUORATE])
+    members = cluster.cluster("serve", 3, "--registry-warm-up", "1s", binary=[*cluster.launcher, QUORATE])
     for host, member in zip(hosts, members, strict=True):
         host.start_edge(member)
     return hosts

@@ -45,7 +45,7 @@ def test_every_server_has_the_same_nodes(servers):
         one.server.kill()
     until("one server is left", lambda: len(members[0].get("health/service/consul?passing")) == 1)
     until("there is no leader", lambda: not members[0].get("status/leader"))
-    members[0].write("catalog/deregister", NODE, 503)
+    members[0].write("catalog/deregister", NODE, 500)
     for one in (members[0], near):
         one.until("db", {"db": "warning"})
     members[0].server.kill()

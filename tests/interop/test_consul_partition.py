@@ -47,7 +47,7 @@ def test_hosts_keep_their_instances_of_one_id_across_a_partition(servers):
     a.put("check/pass/service:earlier")
     a.put("service/deregister/left")
     a.put("service/maintenance/paused?enable=true")
-    a.put("service/deregister/shared", expect=503)
+    a.put("service/deregister/shared", expect=500)
     for other in (two, three):
         other.server.process.send_signal(signal.SIGCONT)
 

@@ -118,7 +118,7 @@ def test_patroni_survives_a_lost_member_and_fails_over(home, servers):
 
 @pytest.mark.parametrize("end", ["kill", "pause"])
 def test_no_write_fails_behind_edge_nodes_in_an_outage_shorter_than_the_retry_timeout(home, servers, end):
-    cluster, nodes = servers.cluster("serve", 3, "--protocol-rules", "exact"), []
+    cluster, nodes = servers.cluster("serve", 3), []
     for name, role in ("first", "primary"), ("second", "replica"):
         agent = Agent(servers.address())
         edge(servers, ",".join(member.url for member in cluster), "--listen-consul", agent.address)

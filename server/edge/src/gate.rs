@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use http::Request;
 use http::header::{AUTHORIZATION, COOKIE};
-use quorate_protocol_rules::Rules;
 use quorate_server_api::forwarded::Upstream;
 use quorate_server_api::request_body::RequestBody;
 use quorate_server_api::{BrowserPolicy, IsLocal, Router, caller};
@@ -70,11 +69,11 @@ pub fn upstream(
 }
 
 /// The routes of a port while the edge node has not joined: requests that `local` lacks are unavailable.
-pub fn unjoined(local: axum::Router, port: Option<&'static str>, rules: Rules) -> axum::Router {
+pub fn unjoined(local: axum::Router, port: Option<&'static str>) -> axum::Router {
     local.fallback(move |head: http::request::Parts| {
         let protocol = Protocol::of(&head, port);
         let mut response = protocol.respond(nothing_done(cut_off()));
-        *response.status_mut() = protocol.status(response.status(), head.uri.path(), rules);
+        *response.status_mut() = protocol.status(response.status(), head.uri.path());
         std::future::ready(response)
     })
 }

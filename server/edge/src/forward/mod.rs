@@ -28,8 +28,6 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, Version};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
 use quorate_proto::succession::with_edge_identity;
-use quorate_proto::v1::UpstreamStatus;
-use quorate_protocol_rules::Rules;
 use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::request_body::RequestBody;
@@ -62,7 +60,6 @@ const PRESENT: HeaderValue = HeaderValue::from_static("1");
 pub(crate) struct Forwarder {
     id: u64,
     link: Arc<Link>,
-    status: tokio::sync::watch::Receiver<UpstreamStatus>,
     directory: Arc<Directory>,
     auth: Auth,
     browsers: Arc<BrowserPolicy>,
@@ -86,7 +83,6 @@ impl Forwarder {
         Arc::new(Self {
             id: node.id,
             link: Arc::clone(&node.link),
-            status: node.edge.status.clone(),
             directory: Arc::clone(&node.directory),
             auth: node.auth.clone(),
             browsers,
@@ -139,17 +135,8 @@ impl Forwarder {
         };
         let response = Box::pin(forwarding).await;
         let mut response = response.unwrap_or_else(|error| protocol.respond(error));
-        *response.status_mut() = protocol.status(response.status(), uri.path(), self.rules());
+        *response.status_mut() = protocol.status(response.status(), uri.path());
         response
-    }
-
-    /// The rules of the last upstream.
-    fn rules(&self) -> Rules {
-        let status = self.status.borrow();
-        Rules::from_wire(
-            status.has_current_protocol_rules,
-            status.has_exact_protocol_rules,
-        )
     }
 
     fn admit(&self, head: &Parts) -> Result<(), ServiceError> {

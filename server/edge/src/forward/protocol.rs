@@ -6,10 +6,10 @@ use http::header::USER_AGENT;
 use http::request::Parts;
 use http::{Response, StatusCode};
 use quorate_proto::calls::has_done_nothing;
-use quorate_protocol_rules::Rules;
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::{inert, is_grpc};
 use quorate_server_base::service_error::{Kind, ServiceError, to_error};
+use quorate_server_service::consul::reports_health;
 use quorate_types::ErrorCode;
 use serde_json::json;
 use tonic::body::Body;
@@ -45,10 +45,10 @@ impl Protocol {
         }
     }
 
-    /// The status that the rules give a response at this path.
-    pub(crate) fn status(self, status: StatusCode, path: &str, rules: Rules) -> StatusCode {
+    /// The status for the client. Consul's expect 500 for a temporary failure.
+    pub(crate) fn status(self, status: StatusCode, path: &str) -> StatusCode {
         match (self, status) {
-            (Self::Consul, StatusCode::SERVICE_UNAVAILABLE) if rules.replaces_503_at(path) => {
+            (Self::Consul, StatusCode::SERVICE_UNAVAILABLE) if !reports_health(path) => {
                 StatusCode::INTERNAL_SERVER_ERROR
             }
             _ => status,

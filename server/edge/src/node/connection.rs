@@ -89,7 +89,7 @@ pub(super) async fn open(
     let opened = opened.unwrap_or_else(|_| Err(Status::unavailable("no response")));
     opened.map_err(|status| match status.code() {
         Code::Unimplemented => {
-            Status::failed_precondition("this server has no edge nodes; upgrade the members first")
+            Status::failed_precondition("this server is no Quorate member; check --join")
         }
         _ => readable(status),
     })

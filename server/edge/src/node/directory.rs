@@ -32,8 +32,6 @@ pub struct Learned {
     pub members: Vec<String>,
     /// The URLs of each standby cluster.
     pub standbys: Vec<Vec<String>>,
-    /// Whether the members have `--protocol-rules exact`.
-    pub has_exact_rules: bool,
 }
 
 /// The results of the scout's last round.
@@ -134,7 +132,6 @@ impl Directory {
         let new = Learned {
             cluster,
             rival_epoch: old.rival_epoch,
-            has_exact_rules: status.has_exact_protocol_rules,
             members: members.take(MAX_MEMBER_URLS).collect(),
             standbys,
         };

@@ -51,7 +51,6 @@ impl Replica {
     }
 
     pub(super) fn update(&mut self, status: UpstreamStatus) {
-        self.registry.set_upgraded(status.is_upgraded);
         self.members
             .retain(|id, _| status.members.iter().any(|one| one.id == *id));
         for member in &status.members {

@@ -57,9 +57,8 @@ impl Upstream {
             has_leader: member.has_leader(),
             members: members.collect(),
             traffic_interval_ms: member.traffic().interval().as_millis() as u32,
-            has_current_protocol_rules: member.protocol_rules().to_wire().0,
-            has_exact_protocol_rules: member.protocol_rules().to_wire().1,
-            is_upgraded: member.is_upgraded(),
+            has_current_protocol_rules: true,
+            has_exact_protocol_rules: true,
             consul_datacenter: member
                 .consul_datacenter()
                 .get()

@@ -19,9 +19,9 @@ use quorate_proto::v1::{
 };
 use quorate_registry::EdgeRights as _;
 use quorate_scheduler::{Lane, poll_turn};
+use quorate_server_base::address;
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{denied, server_stopped};
-use quorate_server_base::{address, version};
 use quorate_server_catalog::edge::pages;
 use quorate_server_node::agent;
 use quorate_server_node::auth::random_text;
@@ -132,9 +132,6 @@ impl Upstream {
                  members",
             )
         })?;
-        if member.options().cluster_version.get() < version::EDGES {
-            member.require_version(version::EDGES, "edge nodes").await?;
-        }
         let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message()).await;
         let Some(Body::Hello(hello)) = first
             .ok()

@@ -159,7 +159,7 @@ impl FrontEnd for Consul {
             host.tasks.spawn(async move {
                 tokio::select! {
                     () = first_use.notified() => {}
-                    () = idle.until_agents_matter() => {}
+                    () = idle.until_leading() => {}
                 }
                 Box::pin(task).await;
             });

@@ -1,4 +1,4 @@
-//! Nodes, and the checks whose status a client reports to the catalog. All of it is on disk, from cluster version 6 on.
+//! Nodes, and the checks whose status a client reports to the catalog. All of it is on disk.
 //!
 //! A node is a registration of the service [`NODES`](quorate_mapping::consul::NODES), so it has the rights, limits and
 //! copies of any other. One from `catalog/register` applies to the instances with its name. One from the agent routes

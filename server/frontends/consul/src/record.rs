@@ -35,7 +35,6 @@ pub(crate) struct Record {
     #[serde(default)]
     pub(crate) changed_at_ms: u64,
 
-    // The fields below need cluster version 5.
     /// The checks after the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) more_checks: Vec<Check>,
@@ -51,7 +50,6 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) given: Given,
 
-    // The fields below need cluster version 6.
     /// The edge node on whose host it was registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) agent: Option<Agent>,
@@ -70,13 +68,13 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) shares_id: bool,
 
-    /// Whether its agent is gone, so that `serfHealth` is critical. Needs cluster version 7.
+    /// Whether its agent is gone, so that `serfHealth` is critical.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) is_agent_lost: bool,
-    /// The catalog version of its first registration, if the rules keep that. Needs cluster version 7.
+    /// The catalog version of its first registration. Records of releases up to 0.5.0 may lack it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) create_index: Option<u64>,
-    /// The ID of the edge node whose orderly stop has made its agent lost. Needs cluster version 8.
+    /// The ID of the edge node whose orderly stop has made its agent lost.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) left_with: Option<u64>,
 }
@@ -154,7 +152,6 @@ pub(crate) struct Given {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) locality: Option<Locality>,
 
-    // The fields below need cluster version 6.
     /// The service's name, if it is too long for the stored one to spell.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) name: Option<String>,
@@ -203,7 +200,6 @@ pub(crate) struct Check {
     /// How long the check may be critical before the instance is deregistered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) deregister_after_s: Option<u64>,
-    /// Needs cluster version 5.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) details: CheckDetails,
 }
@@ -222,7 +218,6 @@ pub(crate) struct CheckDetails {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) is_separate: bool,
     /// The `host:port` that the registration's agent probes. The check's `target` is then the members' substitute.
-    /// Needs cluster version 6.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) agent_target: Option<String>,
     /// These three are as they were given.

@@ -10,7 +10,6 @@ use crate::record::{Agent, Record, host_of};
 use crate::service::Relayed;
 
 /// A caller, and the host that it stands for.
-#[derive(Clone)]
 pub(crate) struct Sender<'a> {
     pub(crate) caller: &'a Caller,
     /// `None` behind a proxy.
@@ -19,8 +18,6 @@ pub(crate) struct Sender<'a> {
     pub(crate) agent: Option<Agent>,
     /// Whether the client counts as on its edge node's host, whatever its own address.
     pub(crate) is_adopted: bool,
-    /// Whether a member's agent routes list the registrations of all hosts.
-    pub(crate) sees_all_hosts: bool,
     /// The request, if an edge node serves it from its own record of its host.
     pub(crate) relayed: Option<&'a Arc<Relayed>>,
 }
@@ -83,14 +80,16 @@ impl Sender<'_> {
         }
     }
 
-    /// The agent routes list the client's host, and that of its edge node. Under legacy rules, a member lists all hosts.
+    /// The agent routes list the client's host, and that of its edge node.
     pub(crate) fn sees(&self, record: &Record, address: &str) -> bool {
-        let is_listed = match &self.agent {
-            _ if record.external.is_some() => false,
-            Some(agent) => agent.has(record, address),
-            None => self.sees_all_hosts && !record.is_node,
-        };
-        is_listed || self.owns(record, address)
+        let is_of_agent = (self.agent.as_ref()).is_some_and(|agent| agent.has(record, address));
+        (is_of_agent && record.external.is_none()) || self.owns(record, address)
+    }
+
+    /// A query at a member can name any host's registration, because a load balancer asks from its own.
+    pub(crate) fn may_name(&self, record: &Record, address: &str) -> bool {
+        self.sees(record, address)
+            || (self.agent.is_none() && record.external.is_none() && !record.is_node)
     }
 
     /// The client of a load balancer, or of a pool of edge nodes, may have another source with each request.

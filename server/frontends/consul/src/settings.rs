@@ -52,8 +52,7 @@ pub(crate) struct ConsulArguments {
     )]
     pub(crate) consul_node_id: Option<String>,
 
-    /// Under --protocol-rules exact: how long a member keeps the Consul registrations of a host whose edge node is gone
-    /// [default: 72h]
+    /// How long a member keeps the Consul registrations of a host whose edge node is gone [default: 72h]
     #[arg(
         long,
         env = "QUORATE_CONSUL_RECONNECT_TIMEOUT",
@@ -63,8 +62,8 @@ pub(crate) struct ConsulArguments {
     )]
     pub(crate) consul_reconnect_timeout: Option<Period>,
 
-    /// Under the members' --protocol-rules exact: an edge node that stops in good order also ends its host's Consul
-    /// sessions at once, as Consul's agent does. Otherwise they outlast a quick restart [default: false]
+    /// An edge node that stops in good order also ends its host's Consul sessions at once, as Consul's agent does.
+    /// Otherwise they outlast a quick restart [default: false]
     #[arg(long, env = "QUORATE_CONSUL_LEAVE_ENDS_SESSIONS", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
     pub(crate) consul_leave_ends_sessions: Option<bool>,

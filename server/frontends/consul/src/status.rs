@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_proto::v1::{self, InstanceStatus};
+use quorate_proto::v1;
 use quorate_server_service::UNSEEN_GRACE;
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ pub(crate) struct CheckState {
     pub(crate) beats: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) output: String,
-    /// The ID of the edge node that reports the end of the TTL, so that the members wait longer. Needs cluster version 8.
+    /// The ID of the edge node that reports the end of the TTL, so that the members wait longer.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) timed_by: Option<u64>,
 }
@@ -67,11 +67,7 @@ impl States {
         let listed = live.metadata.get(CHECKS);
         let listed = listed.and_then(|text| serde_json::from_str(text).ok());
         let states: Vec<Option<CheckState>> = listed.unwrap_or_else(|| {
-            let status = match live.metadata.get(STATUS) {
-                Some(name) => CheckStatus::from_name(name),
-                // The probe of an earlier release sets only the instance's status.
-                None => (live.status() == InstanceStatus::Up).then_some(CheckStatus::Passing),
-            };
+            let status = (live.metadata.get(STATUS)).and_then(|name| CheckStatus::from_name(name));
             vec![status.map(|status| CheckState::new(status, ""))]
         });
         let known = record.checks().zip(states);

@@ -10,7 +10,7 @@ use flate2::read::{DeflateDecoder, DeflateEncoder};
 use super::TAGS;
 use crate::instance::Metadata;
 
-/// In place of [`TAGS`]: its JSON array, compressed with DEFLATE, in base64. Needs cluster version 8.
+/// In place of [`TAGS`]: its JSON array, compressed with DEFLATE, in base64.
 pub const PACKED_TAGS: &str = "consul.packed-tags";
 /// Maximum size of the unpacked array, which is also that of a registration's body. Any provider can set the entry.
 const MAX_BYTES: u64 = 64 << 10;

@@ -21,7 +21,6 @@ use quorate_tls::Connector;
 use quorate_types::Error;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Code;
 use tonic::transport::Channel;
 
 use super::Process;
@@ -312,12 +311,7 @@ impl Enrollment {
     ) -> Result<EnrollResponse, Failed> {
         let unavailable = |status: tonic::Status| Failed::Unavailable(status.message().to_owned());
         let member = self.connect(address::bare(url)).await?;
-        let cluster = match scout::describe(member.clone()).await {
-            Err(status) if status.code() == Code::Unimplemented => {
-                return enrollment::send(member, request).await;
-            }
-            cluster => cluster.map_err(unavailable)?,
-        };
+        let cluster = scout::describe(member.clone()).await.map_err(unavailable)?;
         let relation = directory.relation(cluster);
         // At the start, a valid token outranks the state file.
         if relation == Relation::Unrelated

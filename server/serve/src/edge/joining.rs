@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_protocol_rules::Rules;
 use quorate_server_api::{Budget, Router};
 use quorate_server_base::failure::Failure;
 use quorate_server_edge::gate;
@@ -73,10 +72,8 @@ impl Process {
             &self.options.directory,
             since,
         ));
-        let learned = Rules::from_wire(true, self.options.directory.learned().has_exact_rules);
-        let rules = self.config.protocol_rules.unwrap_or(learned);
         let closed = |routes: axum::Router, port| {
-            let routes = gate::unjoined(routes, port, rules).into();
+            let routes = gate::unjoined(routes, port).into();
             Router::before(
                 routes,
                 Budget::new(MAX_RESPONSE_BYTES),

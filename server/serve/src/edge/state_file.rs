@@ -32,9 +32,6 @@ struct Stored {
     rival_epoch: u64,
     members: Vec<String>,
     standbys: Vec<Vec<String>>,
-    /// Release 0.4.0 ignores it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    has_exact_rules: bool,
 }
 
 impl StateFile {
@@ -76,7 +73,6 @@ impl StateFile {
             rival_epoch: stored.rival_epoch,
             members: stored.members,
             standbys: stored.standbys,
-            has_exact_rules: stored.has_exact_rules,
         })
     }
 
@@ -95,7 +91,6 @@ impl StateFile {
             rival_epoch: learned.rival_epoch,
             members: learned.members.clone(),
             standbys: learned.standbys.clone(),
-            has_exact_rules: learned.has_exact_rules,
         };
         let text = serde_json::to_vec_pretty(&stored).map_err(|error| error.to_string())?;
         if std::fs::read(&self.path).is_ok_and(|old| old == text) {

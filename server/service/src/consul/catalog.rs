@@ -6,7 +6,6 @@ use quorate_auth::{Actor, Rights};
 use quorate_proto::log::{Amendment, ConsulOutcome, ConsulTxn, Document};
 use quorate_proto::v1;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder::Holder;
 use quorate_store::Catalog;
@@ -98,9 +97,6 @@ impl Permitted {
         plan: impl Fn() -> (Catalog, Option<Vec<Replacement>>, T),
     ) -> Result<(T, ConsulOutcome), ServiceError> {
         let member = self.site.member()?;
-        member
-            .require_version(version::PROTOCOL_EXTENSIONS, "Consul's nodes")
-            .await?;
         member.read_barrier().await?;
         let holder = Holder::new(self.name().unwrap_or_default(), "");
         let mut turn = member.catalog_turn(Some(holder)).await;

@@ -6,7 +6,6 @@ use quorate_proto::log::{ConsulOutcome, ConsulTxn};
 use quorate_proto::mvccpb::KeyValue;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{Kind, ServiceError, denied, no_leader, refused};
-use quorate_server_base::version;
 use quorate_server_node::auth::Identity;
 use quorate_server_node::member::Member;
 use quorate_store::consul::{Found, Scope, is_read_only, may_run};
@@ -124,10 +123,7 @@ impl Service {
 
 /// Keeps compactions from moving the index of a prefix. A failure only costs its readers a needless wake-up.
 async fn track(member: &Member, prefix: &str, is_stale: bool) {
-    if member.options().cluster_version.get() < version::CONSUL_KEYS
-        || member.store().is_standby()
-        || !member.has_leader()
-    {
+    if member.store().is_standby() || !member.has_leader() {
         return;
     }
     let (writer, change) = (member.clone(), Change::TrackPrefix(prefix.to_owned()));

@@ -21,6 +21,11 @@ pub(crate) use self::catalog::Combined;
 pub use self::servers::Server;
 use crate::{Caller, Service};
 
+/// Whether status 503 at this path of Consul's API means a critical instance. Elsewhere, Consul does not use it.
+pub fn reports_health(path: &str) -> bool {
+    path.starts_with("/v1/agent/health/")
+}
+
 /// How fresh a read must be, and what it waits for.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadOptions {

@@ -21,7 +21,7 @@ use quorate_server_api::{caller, forwarded};
 use quorate_server_base::service_error::to_error;
 use quorate_types::{Error, ErrorCode};
 
-use super::error::{Rejection, by_rules, invalid};
+use super::error::{Rejection, invalid, replace_503};
 use super::{Api, body, left_out};
 use crate::service::{Keeper, Relayed};
 
@@ -99,7 +99,7 @@ pub(super) async fn relay(State(api): State<Api>, request: Request, next: Next) 
     };
     let response = Box::pin(serving).await;
     let response = response.unwrap_or_else(|error| inert(Rejection::from(error).into_response()));
-    by_rules(&api, uri.path(), response)
+    replace_503(uri.path(), response)
 }
 
 /// One client's request.

@@ -10,7 +10,7 @@ use quorate_server_base::address;
 use serde_json::{Value, json};
 
 use super::Api;
-use super::error::{Rejection, invalid};
+use super::error::Rejection;
 use super::request::{Query, named_origin};
 use crate::node::{Node, VERSION};
 
@@ -121,17 +121,10 @@ pub(super) async fn leader(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Json<String>, Rejection> {
-    let query = query
-        .filter(|_| api.consul.rules().checks_leaders_datacenter())
-        .unwrap_or_default();
+    let query = query.unwrap_or_default();
     let named = url::form_urlencoded::parse(query.as_bytes())
         .find(|(key, value)| key == "dc" && !value.is_empty());
-    named_origin(&api, named.as_ref().map(|(_, name)| &**name), true).map_err(|error| {
-        invalid(format!(
-            "{}; with --protocol-rules current, this route ignores dc",
-            error.message()
-        ))
-    })?;
+    named_origin(&api, named.as_ref().map(|(_, name)| &**name), true)?;
     let host = headers.get(HOST).and_then(|host| host.to_str().ok());
     let leader = api.consul.has_leader().then(|| host.unwrap_or("localhost"));
     Ok(Json(leader.unwrap_or_default().to_owned()))

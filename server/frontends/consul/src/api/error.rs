@@ -1,7 +1,7 @@
 //! Errors as Consul's clients expect them: a status and one line of text.
 
 use axum::Extension;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
@@ -9,32 +9,26 @@ pub(super) use quorate_mapping::invalid;
 use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::retry_after;
 use quorate_server_base::printable::printable;
+use quorate_server_service::consul::reports_health;
 use quorate_types::{Error, ErrorCode};
-
-use super::Api;
 
 const MAX_MESSAGE: usize = 1_024;
 
-/// Gives a temporary failure the status that the rules ask for. An edge node does that itself, because 503 tells it to
-/// try another member.
-pub(super) async fn with_status_of_rules(
-    State(api): State<Api>,
-    request: Request,
-    next: Next,
-) -> Response {
+/// Applies [`replace_503`] unless an edge node has forwarded the request. That does so itself, because 503 tells it to try
+/// another member.
+pub(super) async fn replace_503_if_direct(request: Request, next: Next) -> Response {
     let is_direct = !request.headers().contains_key(FORWARDED_BY_EDGE);
     let uri = request.uri().clone();
     let response = next.run(request).await;
     match is_direct {
-        true => by_rules(&api, uri.path(), response),
+        true => replace_503(uri.path(), response),
         false => response,
     }
 }
 
-pub(super) fn by_rules(api: &Api, path: &str, mut response: Response) -> Response {
-    if response.status() == StatusCode::SERVICE_UNAVAILABLE
-        && api.consul.rules().replaces_503_at(path)
-    {
+/// Gives a temporary failure Consul's status 500, after which Patroni and Go's locks try again.
+pub(super) fn replace_503(path: &str, mut response: Response) -> Response {
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE && !reports_health(path) {
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
     }
     response

@@ -70,26 +70,16 @@ fn feature(api: &Api, feature: &str, field: &str) -> Error {
     ))
 }
 
-/// An empty `SidecarService` requests a proxy. Rules that accept it register the service without one.
+/// Even an empty `SidecarService` requests a proxy.
 pub(super) fn check_sidecar(api: &Api, document: &Value) -> Result<(), Error> {
     let mut service = document;
     while let Some(inner) = field(service, "service") {
         service = inner;
     }
-    if field(service, "connect")
-        .and_then(|connect| field(connect, "sidecarservice"))
-        .is_none()
-    {
-        return Ok(());
+    match field(service, "connect").and_then(|connect| field(connect, "sidecarservice")) {
+        Some(_) => Err(feature(api, CONNECT, "connect")),
+        None => Ok(()),
     }
-    let error = feature(api, CONNECT, "connect");
-    if !api.consul.rules().rejects_empty_sidecar() {
-        return Ok(());
-    }
-    Err(invalid(format!(
-        "{}; with --protocol-rules current, an empty SidecarService is ignored",
-        error.message()
-    )))
 }
 
 fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {

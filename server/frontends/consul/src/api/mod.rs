@@ -30,7 +30,7 @@ mod writes;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::middleware::from_fn_with_state;
+use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{get, put};
 use http::StatusCode;
 use quorate_server_api::Host;
@@ -110,7 +110,7 @@ pub(crate) fn routes(consul: ConsulService, datacenter: &str, host: &Host<'_>) -
         .merge(kv::routes())
         .method_not_allowed_fallback(async || (StatusCode::METHOD_NOT_ALLOWED, WRONG_METHOD))
         .fallback(left_out::fallback)
-        .layer(from_fn_with_state(api.clone(), error::with_status_of_rules))
+        .layer(from_fn(error::replace_503_if_direct))
         .with_state(api.clone());
     let router = for_browsers(router, &host.browsers);
     match api.consul.keeper() {

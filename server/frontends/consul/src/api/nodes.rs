@@ -97,22 +97,20 @@ pub(super) async fn checks_in_state(
     if wanted.is_none() && state != "any" {
         return Err(invalid("the state must be any, passing, warning or critical").into());
     }
-    let lists_agents = api.consul.rules().lists_agent_checks();
     // Traefik watches this route, so it does not wait for the other members' edge nodes.
     respond(&api, &query, query.all_services(), &|views| {
-        let all = all_checks(query.entries(views))
-            .filter(|check| lists_agents || check.check_id != AGENT_CHECK);
+        let all = all_checks(query.entries(views));
         query
             .encode_filtered(all.filter(|check| wanted.is_none_or(|wanted| check.status == wanted)))
     })
     .await
 }
 
-/// Responds from all services, after the edge nodes that are connected when the query begins, if the rules list them.
+/// Responds from all services, after the edge nodes that are connected when the query begins.
 async fn respond_with_edges(api: &Api, query: &Query, render: &Render<'_, Vec<u8>>) -> Reply {
     let is_local = query.origin.as_deref().is_none_or(|origin| origin == LOCAL);
     let mut edges = None;
-    if api.consul.rules().lists_edge_nodes() && is_local && !query.is_anonymous {
+    if is_local && !query.is_anonymous {
         let sender = query.sender(api)?;
         edges = Box::pin(api.consul.edge_view(&sender, &query.namespace))
             .await?

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use quorate_auth::ServiceRight::Register;
-use quorate_server_base::service_error::to_error;
-use quorate_server_base::{address, version};
+use quorate_server_base::address;
 use quorate_server_service::Permitted;
 use quorate_types::{Error, ErrorCode, Instance};
 
@@ -47,7 +46,7 @@ impl ConsulService {
             new.record.host = Some(agent.source.clone());
         }
         let mut packed = new.clone();
-        packed.fit_tags(user.cluster_version());
+        packed.fit_tags();
         let packed = packed.settled()?;
         if let Some(keeper) = self.keeper() {
             return keeper.register(sender, packed, first, replaces_checks);
@@ -58,47 +57,28 @@ impl ConsulService {
                 .registry()
                 .review_address(id, address, sender.source());
         }
-        if user.has_leader() {
-            // A new cluster gets its version a moment after its start.
-            drop(require_version(&user, version::POLICIES).await);
-        }
-        if new.needs_version_6() {
-            require_version(&user, version::PROTOCOL_EXTENSIONS).await?;
-        }
         Box::pin(self.place(&user, sender, &mut new)).await;
-        new.fit_tags(user.cluster_version());
-        let is_old = user.cluster_version() < version::CONSUL_CHECKS;
-        let old_form = is_old.then(|| new.for_version_4()).flatten();
-        if old_form.is_none() {
-            require_version(&user, version::CONSUL_CHECKS).await?;
-        }
+        new.fit_tags();
         let id = new.client_name();
         let _turn = self.state.id_turns.first(&id).await;
-        let (user, first, new, old_form) = (&user, &first, &new, &old_form);
+        let (user, first, new) = (&user, &first, &new);
         until_current(move || async move {
-            let (new, chosen) = match old_form {
-                Some(new) => (new.clone(), None),
+            let old = self.state.predecessor(user, new).await?;
+            let name = match &old {
+                Some(old) => old.name(),
                 None => {
-                    let old = self.state.predecessor(user, new).await?;
-                    let name = match &old {
-                        Some(old) => old.name(),
-                        None => {
-                            let is_taken = !user.has_leader() && self.state.is_taken(new).await;
-                            self.state.directory().free_name(new, is_taken)
-                        }
-                    };
-                    (new.clone().renamed(&name.id), Some(old))
+                    let is_taken = !user.has_leader() && self.state.is_taken(new).await;
+                    self.state.directory().free_name(new, is_taken)
                 }
             };
-            let (name, new) = (new.name(), Box::new(new));
             let edit = Edit::Register {
-                new,
+                new: Box::new(new.clone().renamed(&name.id)),
                 replaces_checks,
             };
             let change = Change {
                 right,
                 first: first.clone(),
-                chosen,
+                chosen: Some(old),
                 ..Change::new(name, user, edit)
             };
             Box::pin(self.state.change(change)).await
@@ -108,17 +88,10 @@ impl ConsulService {
 
     /// Records a new registration's node, and how it stands to the others there.
     async fn place(&self, user: &Permitted, sender: &Sender<'_>, new: &mut Registration) {
-        let has_nodes = user.cluster_version() >= version::PROTOCOL_EXTENSIONS;
-        if has_nodes && self.rules().names_nodes_after_agents() {
-            new.record.node = self.state.node_of(sender, new).map(Box::new);
-        }
-        new.record.given.has_no_address &=
-            has_nodes && self.rules().returns_services_as_registered();
-        if self.rules().keeps_create_index() && user.cluster_version() >= version::CONSUL_HOSTS {
-            // The commit sets the value.
-            new.record.create_index = Some(0);
-        }
-        if has_nodes && !new.is_node() {
+        new.record.node = self.state.node_of(sender, new).map(Box::new);
+        // The commit sets the value.
+        new.record.create_index = Some(0);
+        if !new.is_node() {
             new.record.node_failures = self.state.node_failures(new).await;
             let directory = self.state.directory();
             let mut same_id = directory.by_client_id.of(&new.client_name());
@@ -132,12 +105,9 @@ impl ConsulService {
         let is_foreign = sender.host.is_some()
             && one.record.host.is_some()
             && !sender.sees(&one.record, &one.instance.address);
-        if is_foreign
-            && self.rules().protects_other_hosts()
-            && Box::pin(self.state.may_be_alive(one)).await
-        {
-            let why = "this ID belongs to a live instance of another host; send the request from there, use \
-                       /v1/catalog/deregister, or run the members with --protocol-rules legacy";
+        if is_foreign && Box::pin(self.state.may_be_alive(one)).await {
+            let why = "this ID belongs to a live instance of another host; send the request from there, or use \
+                       /v1/catalog/deregister";
             return Err(Error::new(ErrorCode::NotFound, why));
         }
         Ok(())
@@ -194,10 +164,6 @@ impl ConsulService {
                 edit,
                 first_states(std::slice::from_ref(new)),
             );
-        }
-        require_version(user, version::CONSUL_CHECKS).await?;
-        if new.0.needs_version_6() {
-            require_version(user, version::PROTOCOL_EXTENSIONS).await?;
         }
         until_current(move || async move {
             let one = self.service_of(user, sender, service).await?;
@@ -289,11 +255,6 @@ impl ConsulService {
 fn first_states(checks: &[NewCheck]) -> States {
     let state = |(one, status): &NewCheck| (one.check.id.clone(), CheckState::new(*status, ""));
     States(checks.iter().map(state).collect())
-}
-
-async fn require_version(user: &Permitted, version: u32) -> Result<(), Error> {
-    let gate = Box::pin(user.require_version(version, "these Consul registrations and checks"));
-    gate.await.map_err(|status| to_error(&status))
 }
 
 /// Repeats an attempt that chose its registration from an outdated directory.

@@ -7,7 +7,6 @@ use quorate_auth::ServiceRight::{self, Register};
 use quorate_proto::v1::InstanceStatus;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder::Holder;
 use quorate_server_service::{Permitted, Replacement};
@@ -146,12 +145,8 @@ impl State {
         if !change.user.has_leader() {
             return Err(no_quorum());
         }
-        let failed = |status| to_error(&status);
-        let gate = change
-            .user
-            .require_version(version::POLICIES, "Consul registrations");
-        gate.await.map_err(failed)?;
-        change.user.read_barrier().await.map_err(failed)?;
+        let barrier = change.user.read_barrier().await;
+        barrier.map_err(|status| to_error(&status))?;
         let plan = self.queue.commit(Arc::clone(change), may_skip).await?;
         self.directory().release(&change.name);
         let versions = [&plan.stored, &plan.new].into_iter().flatten();
@@ -188,9 +183,7 @@ impl State {
                 Edit::Maintenance(_) => earlier.is_none_or(|held| held.is_maintenance),
                 _ => return Ok(None),
             };
-            let can_hold = change.user.cluster_version() >= version::POLICIES
-                && (earlier.is_some() || change.may_be_held(&directory));
-            if !can_hold {
+            if earlier.is_none() && !change.may_be_held(&directory) {
                 return Ok(None);
             }
             let plan = match change.plan(&directory) {
@@ -198,7 +191,6 @@ impl State {
                 Err(error) if error.code() == ErrorCode::NotFound => return Ok(None),
                 planned => planned?,
             };
-            let has_hosts = change.user.cluster_version() >= version::CONSUL_CHECKS;
             let removed = plan.stored.clone().or_else(|| plan.old.clone());
             let subject = plan.new.as_ref().or(plan.old.as_ref());
 
@@ -209,7 +201,7 @@ impl State {
                     user: change.user.clone(),
                     at_ms: plan.at_ms,
                     is_maintenance,
-                    removed: removed.filter(|_| has_hosts && plan.new.is_none()),
+                    removed: removed.filter(|_| plan.new.is_none()),
                     file: subject.map_or_else(|| change.name.clone(), |one| one.identity()),
                 },
             };
@@ -331,7 +323,7 @@ impl Change {
         if let Some(new) = &new {
             let mut same_id = directory.by_client_id.of(&new.client_name());
             if old.is_none()
-                && same_id.any(|other| other.shares_host(new) && other.holds_ids_for(&self.user))
+                && same_id.any(|other| other.shares_host(new) && other.is_open_to(&self.user))
             {
                 return Err(outdated());
             }
@@ -362,7 +354,7 @@ impl Change {
         let mut rivals = added.flat_map(|check| directory.by_check.of(&check));
         let has_rival = rivals.any(|rival| {
             rival.instance.id != self.name.id
-                && rival.holds_ids_for(&self.user)
+                && rival.is_open_to(&self.user)
                 && (new.record.host.is_none() || rival.shares_host(new))
         });
         if has_rival {

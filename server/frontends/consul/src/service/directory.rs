@@ -108,7 +108,7 @@ pub(super) struct Held {
     pub at_ms: u64,
     /// Whether it changes only the maintenance mode of a stored registration.
     pub is_maintenance: bool,
-    /// The registration that a deregistration removes. Recorded since cluster version 5.
+    /// The registration that a deregistration removes. A journal file of format 1 lacks it.
     pub removed: Option<Arc<Registration>>,
     /// The name of its file in the journal.
     pub file: Name,

@@ -17,7 +17,7 @@ const MAX_FORMER_HOSTS: usize = 16;
 /// `None` stands for no registration.
 pub(super) type Version = Option<Arc<Registration>>;
 
-/// The state of a registration's agent, under rules that follow edge nodes.
+/// The state of a registration's agent.
 #[derive(Clone, Copy)]
 pub(super) enum Presence {
     Connected,
@@ -80,10 +80,7 @@ impl Edit {
                 new = Registration::clone(given);
                 new.record.create_index = match old.filter(|old| old.shares_host(given)) {
                     Some(old) => old.record.create_index,
-                    None => given
-                        .record
-                        .create_index
-                        .and(Some(directory.catalog.version() + 1)),
+                    None => Some(directory.catalog.version() + 1),
                 };
                 if let Some(old) = old {
                     inherit(&mut new, old, *replaces_checks)?;
@@ -172,7 +169,7 @@ fn inherit(new: &mut Registration, old: &Registration, replaces_checks: bool) ->
     new.record.shares_id |= old.record.shares_id;
     remember(new, &old.record.former_hosts);
     if !old.shares_host(new) {
-        // Only cluster version 5 records hosts.
+        // A proxy hides the sender's host, which may be the old one.
         if new.record.host.is_some() {
             remember(new, &[old.host().to_owned()]);
         }

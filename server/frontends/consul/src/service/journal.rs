@@ -1,8 +1,7 @@
 //! The changes that wait for a quorum, on this member's disk: one file for each host's ID, replaced atomically.
 //!
 //! A file is named by the SHA-1 of [`Held::file`]. It has the magic `QUORCNSL`, the format version and the CRC32C of the
-//! rest (4 bytes each, little-endian), and then a [`Saved`] in protobuf. A change that needs no field of format 2 is
-//! written in format 1, which the members of cluster version 4 read.
+//! rest (4 bytes each, little-endian), and then a [`Saved`] in protobuf.
 
 use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File};
@@ -184,9 +183,7 @@ fn encode(change: &HeldChange) -> Vec<u8> {
     }
     let body = saved.encode_to_vec();
     let checksum = crc32c::crc32c(&body).to_le_bytes();
-    let is_plain = saved.file_id.is_none() && saved.removed.is_none();
-    let format = if is_plain { 1 } else { FORMAT };
-    [&MAGIC[..], &format.to_le_bytes(), &checksum, &body].concat()
+    [&MAGIC[..], &FORMAT.to_le_bytes(), &checksum, &body].concat()
 }
 
 /// Why a file cannot be used, as the rest of a sentence.

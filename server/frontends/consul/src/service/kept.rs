@@ -14,7 +14,6 @@ use prost::Message as _;
 use quorate_mapping::invalid;
 use quorate_proto::v1;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_server_catalog::catalog;
 use quorate_server_service::{Caller, is_same_host};
 use quorate_types::{Error, ErrorCode};
@@ -92,29 +91,25 @@ impl ConsulService {
     pub(crate) async fn serve_agent(&self, caller: &Caller, call: &[u8]) -> Result<Vec<u8>, Error> {
         let state = &*self.state;
         let agent = state.server.agent_of(caller)?.map(Agent::from);
-        let is_served = state.server.cluster_version() >= version::CONSUL_AGENTS;
-        let (Some(edge), Some(agent), true) = (caller.edge, agent, is_served) else {
-            let why = "only an edge node may make this request, from cluster version 8 on";
+        let (Some(edge), Some(agent)) = (caller.edge, agent) else {
+            let why = "only an edge node may make this request";
             return Err(Error::new(ErrorCode::Unavailable, why));
         };
         let in_json = |error: serde_json::Error| invalid(format!("invalid call: {error}"));
         match serde_json::from_slice(call).map_err(in_json)? {
             Call::List => {
-                let adopts_clients =
-                    self.rules().adopts_edge_clients() && !state.server.is_through_pool(caller);
                 let host = Host {
                     agent,
-                    adopts_clients,
+                    adopts_clients: !state.server.is_through_pool(caller),
                 };
                 let listing = Box::pin(state.list_kept(edge, host)).await;
                 return serde_json::to_vec(&listing).map_err(in_json);
             }
             Call::Restore(receipt) => Box::pin(state.restore(&agent, &receipt)).await?,
             Call::Report(report) => Box::pin(state.take_report(edge, &agent, report)).await?,
-            Call::Leave { ends_sessions } if state.follows_agents() => {
+            Call::Leave { ends_sessions } => {
                 Box::pin(state.let_leave(edge, &agent, ends_sessions)).await?;
             }
-            Call::Leave { .. } => {}
         }
         Ok(Vec::new())
     }
@@ -263,7 +258,7 @@ impl State {
                 .await;
         }
         let state = CheckState {
-            timed_by: self.follows_agents().then_some(edge),
+            timed_by: Some(edge),
             ..CheckState::new(report.state.status, &report.state.output)
         };
         let left = Some(report.left.min(ttl));

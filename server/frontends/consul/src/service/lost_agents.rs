@@ -12,7 +12,6 @@ use prost::Message as _;
 use quorate_proto::log::ConsulSession;
 use quorate_proto::v1::HostAgent;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_server_service::consul::Agents;
 use quorate_server_service::is_same_host;
 use quorate_types::Error;
@@ -77,7 +76,7 @@ impl ConsulService {
         session: &mut ConsulSession,
         is_local: bool,
     ) -> Result<(), Error> {
-        if !self.state.follows_agents() || !session.node_checks.iter().any(|id| id == AGENT_CHECK) {
+        if !session.node_checks.iter().any(|id| id == AGENT_CHECK) {
             return Ok(());
         }
         let found = if is_local {
@@ -97,29 +96,15 @@ impl ConsulService {
         Ok(())
     }
 
-    /// Returns once this member would have work here as the leader, even if no Consul client uses it.
-    pub(crate) async fn until_agents_matter(&self) {
-        let has_lost = || {
-            self.state
-                .directory()
-                .by_id
-                .values()
-                .any(|one| one.record.is_agent_lost)
-        };
-        while self.state.server.leading_term().is_none()
-            || !(self.state.follows_agents() || has_lost())
-        {
+    /// Returns once this member leads. It then has work here, even if no Consul client uses it.
+    pub(crate) async fn until_leading(&self) {
+        while self.state.server.leading_term().is_none() {
             sleep(INTERVAL).await;
         }
     }
 }
 
 impl State {
-    pub(super) fn follows_agents(&self) -> bool {
-        self.service.protocol_rules().follows_edge_nodes()
-            && self.server.cluster_version() >= version::CONSUL_HOSTS
-    }
-
     /// Runs until it is dropped.
     pub(super) async fn follow_agents(&self) {
         let (mut last_term, mut absences) = (None, Absences::new());
@@ -142,21 +127,16 @@ impl State {
         drop(Box::pin(self.change(Change::of(registration, &self.server, edit))).await);
     }
 
-    /// Runs one round. The next repeats a change that fails. Under rules that follow no edge node, it only ends earlier losses.
+    /// Runs one round. The next repeats a change that fails.
     async fn check_agents(&self, term: u64, before: &Absences) -> Option<Absences> {
-        let follows = self.follows_agents();
         let registrations = {
             let directory = self.directory();
             let all = directory.by_id.iter().filter(|(name, one)| {
-                (one.record.is_agent_lost || (follows && one.record.agent.is_some()))
-                    && !directory.held.contains_key(name)
+                one.record.agent.is_some() && !directory.held.contains_key(name)
             });
             Vec::from_iter(all.map(|(_, one)| Arc::clone(one)))
         };
-        let mut sessions = Vec::new();
-        if follows {
-            sessions = self.server.checked_consul_sessions().await.ok()?;
-        }
+        let sessions = self.server.checked_consul_sessions().await.ok()?;
         if registrations.is_empty() && sessions.is_empty() {
             return None;
         }
@@ -198,8 +178,7 @@ impl State {
             let (agent, was_lost) = (one.record.agent.as_ref(), one.record.is_agent_lost);
             // An edge node that has left is still listed for a moment.
             let stays = |edge, _: &HostAgent| Some(edge) != one.record.left_with;
-            let is_lost = follows
-                && agent.is_some_and(|agent| !hosts.has(&HostAgent::from(agent), stays))
+            let is_lost = agent.is_some_and(|agent| !hosts.has(&HostAgent::from(agent), stays))
                 && (was_lost
                     || count_absence(Dependent::Registration(one.name(), one.instance.revision)));
             if is_lost != was_lost && may_act() {

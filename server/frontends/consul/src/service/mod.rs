@@ -55,7 +55,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use quorate_protocol_rules::Rules;
 use quorate_server_base::failure::Failure;
 use quorate_server_base::turns::Turns;
 use quorate_server_catalog::links;
@@ -97,7 +96,6 @@ pub(crate) struct MemberSettings {
 }
 
 struct State {
-    /// The source of the protocol rules.
     service: Service,
     /// For the index and the overviews, which all users share, and for the background loop.
     server: Trusted,
@@ -172,33 +170,26 @@ impl ConsulService {
             _ => source.to_string(),
         });
         let agent = self.state.server.agent_of(caller)?.map(Into::into);
-        let is_adopted = self.rules().adopts_edge_clients()
-            && host.is_some()
-            && !self.state.server.is_through_pool(caller);
+        let is_adopted = host.is_some() && !self.state.server.is_through_pool(caller);
         Ok(Sender {
             caller,
             host,
             agent,
             is_adopted,
             relayed: None,
-            sees_all_hosts: !self.rules().lists_only_own_host(),
         })
     }
 
     /// The last work before an orderly stop.
     pub(crate) async fn leave(self, ends_sessions: bool) {
         match self.keeper() {
-            Some(keeper) => keeper.leave(&self.state, ends_sessions).await,
+            Some(keeper) => keeper.leave(ends_sessions).await,
             None => self.state.saved_beats.save().await,
         }
     }
 
     pub(crate) fn keeper(&self) -> Option<&Keeper> {
         self.state.keeper.as_ref()
-    }
-
-    pub(crate) fn rules(&self) -> Rules {
-        self.service.protocol_rules()
     }
 
     /// Counts a route or a feature for `quorate doctor`.

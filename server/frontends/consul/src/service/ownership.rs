@@ -10,7 +10,6 @@ use quorate_auth::ServiceRight::{Discover, Register};
 use quorate_mapping::name::escape;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
-use quorate_server_base::version;
 use quorate_server_service::Permitted;
 use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
@@ -53,7 +52,7 @@ pub(super) fn find(
             .any(|one| !one.is_node() && one.is_open_to(user))
         {
             let why = format!(
-                "{}. Another host has this ID, and an edge node acts only for its own; a member with --protocol-rules legacy acts for all",
+                "{}. Another host has this ID, and an edge node acts only for its own; send the request from that host, or use /v1/catalog/deregister",
                 unknown(kind, name).message()
             );
             return Err(Error::new(ErrorCode::NotFound, why));
@@ -96,11 +95,6 @@ impl Registration {
         user.require(&self.service, Register).is_ok()
     }
 
-    /// Whether its IDs are in use for a user. Before cluster version 6, nothing tells two users' apart on one host.
-    pub(super) fn holds_ids_for(&self, user: &Permitted) -> bool {
-        self.is_open_to(user) || user.cluster_version() < version::PROTOCOL_EXTENSIONS
-    }
-
     /// The error names the service only to a user who may discover it.
     pub(super) fn require_register(&self, user: &Permitted) -> Result<(), Error> {
         user.require(&self.service, Register).map_err(|error| {
@@ -122,7 +116,7 @@ impl State {
     ) -> Result<Version, Error> {
         let name = new.client_name();
         let mut all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
-        all.retain(|one| one.holds_ids_for(user));
+        all.retain(|one| one.is_open_to(user));
         let own = all.iter().filter(|one| one.shares_host(new));
         if let Some(own) =
             own.min_by_key(|one| (one.host() != new.host(), one.service != new.service))

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_auth::ServiceRight::Discover;
 use quorate_mapping::consul::SERVERS;
-use quorate_protocol_rules::Rules;
 use quorate_server_base::service_error::{server_stopped, to_error};
 use quorate_server_service::consul::Server;
 use quorate_server_service::{Caller, Permitted, RegistryWatch};
@@ -34,7 +33,6 @@ pub(crate) struct Reader<'a> {
     seen: Option<Views>,
     watch: Option<RegistryWatch>,
     has_waited: bool,
-    rules: Rules,
     /// The servers that the last read included.
     servers: Option<Arc<[Server]>>,
 }
@@ -49,7 +47,6 @@ impl ConsulService {
             seen: None,
             watch: None,
             has_waited: false,
-            rules: self.rules(),
             servers: None,
         })
     }
@@ -70,9 +67,7 @@ impl Reader<'_> {
         match &self.subject {
             Subject::Service(key) => {
                 let mut views = self.read_all(self.spellings(key, false).await).await;
-                if self.rules.ignores_service_case()
-                    && views.as_ref().map_or_else(is_denial, |all| is_empty(all))
-                {
+                if views.as_ref().map_or_else(is_denial, |all| is_empty(all)) {
                     views = self.read_all(self.spellings(key, true).await).await;
                 }
                 Ok(Arc::clone(self.seen.insert(views?)))
@@ -96,7 +91,7 @@ impl Reader<'_> {
     async fn spellings(&self, key: &ServiceKey, with_listed: bool) -> BTreeSet<ServiceKey> {
         let mut all = BTreeSet::new();
         // Rights are case-sensitive, so with users, another spelling may be another team's service.
-        if self.rules.ignores_service_case() && (with_listed || self.user.name().is_none()) {
+        if with_listed || self.user.name().is_none() {
             let name = Name::of_service(key);
             all = self
                 .state
@@ -136,10 +131,7 @@ impl Reader<'_> {
             Subject::Namespace(namespace) => namespace == DEFAULT_NAMESPACE,
         };
         self.servers = None;
-        if !has_servers
-            || !self.rules.lists_servers()
-            || origin.is_some_and(|origin| origin != LOCAL)
-        {
+        if !has_servers || origin.is_some_and(|origin| origin != LOCAL) {
             return Ok(views);
         }
         let key = ServiceKey::new(DEFAULT_NAMESPACE, SERVERS)?;

@@ -8,13 +8,12 @@ use quorate_proto::v1::probe::Kind;
 use quorate_proto::{convert, v1};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::probe::checks::MAX_CHECKS;
-use quorate_server_base::{address, probe, version};
+use quorate_server_base::{address, probe};
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey, Ttl};
 
 use super::Name;
 use crate::record::{
-    Check, CheckDetails, CheckKind, CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS,
-    host_of,
+    Check, CheckKind, CheckStatus, DEREGISTERED, RECORD, REPLACES, Record, STATUS, host_of,
 };
 use crate::status::States;
 
@@ -28,14 +27,6 @@ const LONG_LEASE: Duration = Duration::from_secs(60);
 pub(crate) struct DefinedCheck {
     pub(crate) check: Check,
     pub(crate) probe: Option<v1::CheckProbe>,
-}
-
-impl DefinedCheck {
-    /// Whether it has a TTL that members of cluster version 5 cannot time.
-    pub(super) fn needs_version_6(&self) -> bool {
-        let ttl = Duration::from_millis(self.check.details.ttl_ms.into());
-        self.probe.is_none() && Ttl::from_duration(ttl).is_err()
-    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -77,11 +68,11 @@ impl Registration {
         Ok(self)
     }
 
-    /// Packs the tags if the registration is too large otherwise, and the cluster knows that form.
-    pub(super) fn fit_tags(&mut self, cluster_version: u32) {
+    /// Packs the tags if the registration is too large otherwise.
+    pub(super) fn fit_tags(&mut self) {
         let mut stored = self.clone();
         stored.record.changed_at_ms = now_ms();
-        if cluster_version >= version::CONSUL_AGENTS && stored.settled().is_err() {
+        if stored.settled().is_err() {
             consul::packed_tags::pack(&mut self.instance.metadata);
         }
     }
@@ -118,7 +109,7 @@ impl Registration {
         defined.collect()
     }
 
-    /// A single check has the stored form of cluster version 4, as far as that can express it.
+    /// A single check is stored as the instance's own TTL or probe, as far as that can express it.
     pub(super) fn set_checks(&mut self, all: Vec<DefinedCheck>) -> Result<(), Error> {
         if all.len() > MAX_CHECKS {
             let why = format!("an instance may have {MAX_CHECKS} checks; remove some");
@@ -144,54 +135,6 @@ impl Registration {
         let mut checks = checks.into_iter();
         (self.record.check, self.record.more_checks) = (checks.next(), checks.collect());
         Ok(())
-    }
-
-    /// Whether members of cluster version 5 would lose a part of what the client has given.
-    pub(super) fn needs_version_6(&self) -> bool {
-        let given = &self.record.given;
-        self.record.is_node
-            || given.name.is_some()
-            || given.address.is_some()
-            || given.weights.is_some()
-            || !given.socket_path.is_empty()
-            || self.checks().iter().any(DefinedCheck::needs_version_6)
-    }
-
-    /// Without the fields that members of cluster version 4 ignore in a request. `None` if they would reject it.
-    pub(super) fn for_version_4(&self) -> Option<Self> {
-        if !self.record.more_checks.is_empty() {
-            return None;
-        }
-        let mut checks = self.checks();
-        for DefinedCheck { check, probe } in &mut checks {
-            check.details = CheckDetails {
-                ttl_ms: check.details.ttl_ms,
-                ..CheckDetails::default()
-            };
-            let Some(probe) = probe else { continue };
-            let request = probe.request.take().unwrap_or_default();
-            let secrets = request.secrets.unwrap_or_default();
-            let is_plain = request.method.is_empty() && !request.disable_redirects;
-            if !is_plain || !secrets.headers.is_empty() || !secrets.body.is_empty() {
-                return None;
-            }
-            if let Some(
-                Kind::HttpPath(path)
-                | Kind::Tls(v1::TlsProbe {
-                    request: Some(v1::tls_probe::Request::HttpPath(path)),
-                    ..
-                }),
-            ) = &mut probe.probe.as_mut()?.kind
-            {
-                path.push_str(&secrets.query);
-            }
-        }
-        let mut old = self.clone();
-        old.record = Record {
-            weights: self.record.weights,
-            ..Record::default()
-        };
-        old.set_checks(checks).ok().map(|()| old)
     }
 
     /// The instance's ID, which is unique in the namespace.
@@ -259,7 +202,7 @@ impl Registration {
         self.service == other.service && is_free(&self.record) && is_free(&other.record)
     }
 
-    /// Whether both are versions of one host's registration. Cluster version 4 records no hosts.
+    /// Whether both are versions of one host's registration. Two that record no host count as one host's.
     pub(super) fn is_version_of(&self, other: &Self) -> bool {
         self.client_name() == other.client_name()
             && (self.service == other.service || !(self.record.shares_id || other.record.shares_id))

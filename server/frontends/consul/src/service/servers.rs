@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_auth::ServiceRight::Discover;
 use quorate_mapping::consul::{NODES, SERVERS};
-use quorate_server_base::version;
 use quorate_server_service::consul::Server;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
 
@@ -44,12 +43,10 @@ impl ConsulService {
         node.map_or_else(|| agent.address.clone(), |node| node.name)
     }
 
-    /// The sender's edge node, and all others if the rules list them.
+    /// The connected edge nodes; at least the sender's.
     pub(crate) async fn edge_nodes(&self, sender: &Sender<'_>) -> Vec<Agent> {
         let mut all = Vec::from_iter(sender.agent.clone());
-        if self.rules().lists_edge_nodes()
-            && let Ok(agents) = Box::pin(self.state.server.connected_agents()).await
-        {
+        if let Ok(agents) = Box::pin(self.state.server.connected_agents()).await {
             all.extend(agents.by_edge.into_values().map(Agent::from));
         }
         all.sort_by(|a, b| (&a.name, &a.address).cmp(&(&b.name, &b.address)));
@@ -204,9 +201,7 @@ impl State {
         let nodes = Arc::clone(&self.directory().nodes);
         let has_settings = self.servers.settings != Node::default();
         let stored = Vec::from_iter(nodes.by_name.all().filter(|one| one.is_on_server()));
-        if (stored.is_empty() && !has_settings)
-            || self.server.cluster_version() < version::PROTOCOL_EXTENSIONS
-        {
+        if stored.is_empty() && !has_settings {
             return Ok(());
         }
         let servers = self.server.consul_servers();

@@ -7,8 +7,6 @@ use std::time::Duration;
 use quorate_auth::ServiceRight::Discover;
 use quorate_mapping::invalid;
 use quorate_proto::log::{ConsulSession, ConsulSessionCheck};
-use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_types::Error;
 use tokio::time::sleep;
 
@@ -28,9 +26,6 @@ impl ConsulService {
         is_local: bool,
     ) -> Result<(), Error> {
         let user = self.service.permit(sender.caller)?;
-        let gate =
-            user.require_version(version::PROTOCOL_EXTENSIONS, "sessions with health checks");
-        gate.await.map_err(|error| to_error(&error))?;
         self.service.catch_up().await;
         for check in &mut session.checks {
             let (id, namespace) = (&check.id, &check.namespace);

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use quorate_server_base::version;
-
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -105,8 +103,7 @@ async fn store_held(state: &State) -> Option<Error> {
         let Some((user, removed)) = held else {
             continue;
         };
-        // After --force-new-cluster, the cluster version starts low.
-        if server.has_leader() && server.cluster_version() >= version::POLICIES {
+        if server.has_leader() {
             let resumed = match removed.filter(|gone| gone.name() == name) {
                 Some(gone) => Box::pin(state.remove(&user, gone, Edit::Resume)).await,
                 None => {

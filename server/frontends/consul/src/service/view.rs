@@ -7,7 +7,6 @@ use quorate_mapping::consul::tags;
 use quorate_mapping::name::{escape, unescape};
 use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{self, InstanceStatus};
-use quorate_protocol_rules::Rules;
 use quorate_server_base::address;
 use quorate_server_service::Permitted;
 use quorate_types::origin::{self, ORIGIN_METADATA, REGION};
@@ -27,7 +26,6 @@ pub(crate) struct ServiceView {
     pub(crate) name: String,
     /// Sorted by ID.
     pub(crate) entries: Vec<Entry>,
-    pub(crate) rules: Rules,
     pub(super) stamp: Mutex<Stamp>,
 }
 
@@ -48,7 +46,6 @@ pub(crate) struct Entry {
 /// Everything that a view is made from. Taking and comparing one costs the same for a service of any size.
 #[derive(Clone)]
 pub(super) struct Stamp {
-    rules: Rules,
     revision: u64,
     registrations: Option<Registrations>,
     overrides: Arc<Vec<v1::Override>>,
@@ -60,7 +57,6 @@ impl PartialEq for Stamp {
     fn eq(&self, other: &Self) -> bool {
         let registrations = |stamp: &Self| stamp.registrations.as_ref().map(Arc::as_ptr);
         self.revision == other.revision
-            && self.rules == other.rules
             && registrations(self) == registrations(other)
             && Arc::ptr_eq(&self.overrides, &other.overrides)
     }
@@ -69,10 +65,8 @@ impl PartialEq for Stamp {
 impl State {
     pub(super) async fn stamp(&self, user: &Permitted, key: &ServiceKey) -> Result<Stamp, Error> {
         let revision = user.revision(key).await?.ok_or_else(incomplete)?;
-        let rules = self.service.protocol_rules();
         let directory = self.directory();
         Ok(Stamp {
-            rules,
             revision,
             registrations: directory.by_service.get(key).cloned(),
             overrides: Arc::clone(&directory.overrides),
@@ -87,7 +81,6 @@ impl State {
         all: impl IntoIterator<Item = (&'a Registration, States)>,
     ) -> ServiceView {
         let stamp = Stamp {
-            rules: self.service.protocol_rules(),
             revision: 0,
             registrations: None,
             overrides: Arc::default(),
@@ -160,7 +153,7 @@ impl ServiceView {
             instances.extend(absent);
             instances.sort_by(|a, b| a.id.cmp(&b.id));
         }
-        let instances = workers::merged(instances, stamp.rules);
+        let instances = workers::merged(instances);
         let all = instances.into_iter().map(|one| {
             let record = Record::of(&one.metadata);
             (one, record)
@@ -191,7 +184,6 @@ impl ServiceView {
             key: key.clone(),
             name,
             entries,
-            rules: stamp.rules,
             stamp: Mutex::new(stamp),
         }
     }

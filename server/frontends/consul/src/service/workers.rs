@@ -2,22 +2,18 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use quorate_mapping::nacos::host::{self, FIRST_WORKER};
+use quorate_mapping::nacos::host;
 use quorate_proto::{convert, v1};
-use quorate_protocol_rules::Rules;
 use quorate_types::Instance;
 use quorate_types::worker::WorkerId;
 
 use crate::record::RECORD;
 
-/// Merges Nacos's connections at each address and zone, and the SDKs' workers too if the rules say so. The entry has an ID
-/// that outlasts its workers. A Consul registration always stays as it is. The input and the result are sorted by ID.
-pub(super) fn merged(instances: Vec<v1::Instance>, rules: Rules) -> Vec<v1::Instance> {
+/// Merges Nacos's connections and the SDKs' workers at each address and zone. The entry has an ID that outlasts its
+/// workers. A Consul registration always stays as it is. The input and the result are sorted by ID.
+pub(super) fn merged(instances: Vec<v1::Instance>) -> Vec<v1::Instance> {
     let is_worker = |one: &v1::Instance| WorkerId::of(&one.id, &one.address, &one.zone).is_some();
-    let may_merge = |one: &v1::Instance| {
-        !one.metadata.contains_key(RECORD)
-            && (!is_worker(one) || rules.merges_workers() || is_connection(&one.id))
-    };
+    let may_merge = |one: &v1::Instance| !one.metadata.contains_key(RECORD);
     let workers = instances
         .iter()
         .filter(|&one| is_worker(one) && may_merge(one));
@@ -52,10 +48,4 @@ pub(super) fn merged(instances: Vec<v1::Instance>, rules: Rules) -> Vec<v1::Inst
     }
     all.sort_by(|a, b| a.id.cmp(&b.id));
     all
-}
-
-/// Whether a worker's ID is that of a Nacos connection.
-fn is_connection(id: &str) -> bool {
-    let number = id.split(['#', '@']).nth(1);
-    number.and_then(|text| text.parse::<u32>().ok()) >= Some(FIRST_WORKER)
 }

@@ -10,7 +10,6 @@ use quorate_proto::v1::{AgentProbe, agent_probe_result};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::extensions::Outcome;
 use quorate_server_base::probe::{Lane, Pool};
-use quorate_server_base::{address, version};
 use quorate_server_catalog::holder::Holder;
 use tokio::time::{Instant, timeout};
 
@@ -20,8 +19,6 @@ use crate::member::Member;
 
 /// Maximum number of delegated probes in flight at one slot leader.
 const MAX_IN_FLIGHT: usize = 1_024;
-/// How long a check on loopback keeps its status while its edge node restarts, or moves to another member.
-const GRACE: Duration = Duration::from_secs(10);
 /// For the member's repetition of a probe that has failed at the edge node. A firewall may drop it.
 const REPEAT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -93,7 +90,7 @@ impl Delegated<'_> {
                 _ => since,
             };
             self.absent_since = Some(since);
-            let may_return = since.elapsed() < self.grace();
+            let may_return = since.elapsed() < agent::UNSEEN_GRACE;
             return match own? {
                 Outcome::Failed(_) if may_return => None,
                 Outcome::Failed(why) => Some(Outcome::Failed(format!(
@@ -116,25 +113,9 @@ impl Delegated<'_> {
         )
     }
 
-    /// How long a member's failed probe does not count while the edge node gives no result.
-    fn grace(&self) -> Duration {
-        let member = &self.agents.member;
-        let has_hosts = member.options().cluster_version.get() >= version::CONSUL_HOSTS;
-        if has_hosts && member.protocol_rules().follows_edge_nodes() {
-            agent::UNSEEN_GRACE
-        } else if address::is_local(&self.probe.target) {
-            GRACE
-        } else {
-            Duration::ZERO
-        }
-    }
-
     /// Tries the last upstream, and then all other members.
     async fn request(&self) -> Option<Outcome> {
         let member = &self.agents.member;
-        if member.options().cluster_version.get() < version::INSTALLATION {
-            return None;
-        }
         let last = self.route.lock().take();
         if let Some((upstream, edge_id)) = last
             && let Some(outcome) = self.request_through(upstream, edge_id).await

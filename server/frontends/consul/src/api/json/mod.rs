@@ -6,7 +6,6 @@ mod node;
 use std::collections::BTreeMap;
 
 use quorate_mapping::consul::{self, NODES};
-use quorate_protocol_rules::Rules;
 use serde::{Serialize, Serializer};
 
 pub(super) use self::check::Check;
@@ -23,7 +22,6 @@ pub(super) struct Listed<'a> {
     host: &'a str,
     port: u16,
     weight_unit: u32,
-    rules: Rules,
 }
 
 /// The instances of a service.
@@ -37,7 +35,6 @@ pub(super) fn listed(view: &ServiceView) -> impl Iterator<Item = Listed<'_>> {
             host: host.trim_matches(['[', ']']),
             port: port.parse().unwrap_or_default(),
             weight_unit,
-            rules: view.rules,
         }
     })
 }
@@ -190,7 +187,7 @@ impl<'a> Listed<'a> {
             let has_node_address = self
                 .known_node()
                 .is_none_or(|node| !node.address.is_empty());
-            if self.rules.keeps_address_empty() && has_node_address {
+            if has_node_address {
                 return service;
             }
             return AgentService {
@@ -225,12 +222,10 @@ impl<'a> Listed<'a> {
         }
     }
 
-    /// RabbitMQ joins the entry with the lowest `CreateIndex`, so a registration from before the rules kept it counts as oldest.
+    /// RabbitMQ joins the entry with the lowest `CreateIndex`, so a registration that has none stored counts as oldest.
     fn indexes(self) -> Indexes {
         let mut own = Indexes::at(self.entry.index());
-        if self.rules.keeps_create_index()
-            && let Some(record) = &self.entry.record
-        {
+        if let Some(record) = &self.entry.record {
             own.create_index = record.create_index.unwrap_or(1);
         }
         self.entry.external().map_or(own, |it| it.indexes)

@@ -129,7 +129,7 @@ impl<'a> Draft<'a> {
                 .unused_name(&new, |id| self.changed.contains_key(id)),
         };
         let mut new = new.renamed(&name.id);
-        new.fit_tags(self.user.cluster_version());
+        new.fit_tags();
         let new = match old.filter(|old| new.repeats(old)) {
             Some(same) => Arc::clone(same),
             None => {

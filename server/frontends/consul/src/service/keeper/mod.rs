@@ -102,7 +102,6 @@ impl Keeper {
             host: caller.source.map(|source| source.to_string()),
             agent: Some(host.agent),
             is_adopted: host.adopts_clients && caller.source.is_some(),
-            sees_all_hosts: false,
             relayed: Some(relayed),
         };
         match relayed.head.method == http::Method::GET && sender.node_agent().is_none() {

@@ -13,7 +13,6 @@ use http::request::Parts;
 use http::{Request, StatusCode};
 use quorate_server_api::forwarded;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_server_catalog::{Catalog, catalog};
 use quorate_types::{Error, ErrorCode};
 use tokio::time::{Instant, sleep, timeout};
@@ -52,9 +51,7 @@ impl Keeper {
         loop {
             let mut is_done = true;
             if let Some(connection) = self.upstream.connection() {
-                if is_supported(state) {
-                    is_done = Box::pin(self.round(state, &mut progress, &connection)).await;
-                }
+                is_done = Box::pin(self.round(state, &mut progress, &connection)).await;
                 let synced = Some(connection);
                 self.synced
                     .send_if_modified(|old| std::mem::replace(old, synced.clone()) != synced);
@@ -90,7 +87,7 @@ impl Keeper {
     }
 
     /// Tells the members that the edge node stops. Without a member, they find that out later.
-    pub(in crate::service) async fn leave(&self, state: &State, ends_sessions: bool) {
+    pub(in crate::service) async fn leave(&self, ends_sessions: bool) {
         let unsent = self.ledger.lock().unsent_writes().len();
         if unsent > 0 {
             tracing::warn!(
@@ -98,10 +95,7 @@ impl Keeper {
                 "stopping with Consul changes that no member has; they are lost"
             );
         }
-        if is_supported(state)
-            && state.service.protocol_rules().follows_edge_nodes()
-            && self.upstream.connection().is_some()
-        {
+        if self.upstream.connection().is_some() {
             self.is_leaving.store(true, Ordering::SeqCst);
             drop(self.call(&Call::Leave { ends_sessions }).await);
         }
@@ -258,8 +252,4 @@ impl Keeper {
         let result = timeout(CALL_TIMEOUT, Box::pin(exchanging)).await;
         result.unwrap_or_else(|_| Err(unavailable("the member does not respond")))
     }
-}
-
-fn is_supported(state: &State) -> bool {
-    state.server.cluster_version() >= version::CONSUL_AGENTS
 }
