@@ -16,4 +16,6 @@ class Step:
         return f"{self.page}:{self.old.strip()}"
 
 
-STEPS: list[Step] = []
+STEPS = [
+    Step("docs/guides/consul-clients.md", " --protocol-rules exact", "", "Remove `--protocol-rules`"),
+]

@@ -1,5 +1,5 @@
-/* The members of a stored cluster know each other at ports 1 to 3 of loopback, where a test cannot listen.
- * Preloaded, this sends their connections to the ports in the variables MOVED_PORT_1 to MOVED_PORT_3. */
+/* Stored data has fixed ports of loopback, such as those of a cluster's members, where a test cannot listen.
+ * Preloaded, this sends the connections to port N to the port in the variable MOVED_PORT_N. */
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>

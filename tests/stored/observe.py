@@ -54,6 +54,19 @@ def extract(archive, directory="."):
     copy_sparse(unpacked(archive).name, directory)
 
 
+@functools.cache
+def compiled_preload():
+    kept = tempfile.TemporaryDirectory()
+    run("cc", "-shared", "-fPIC", "-o", f"{kept.name}/moved_ports.so", Path(__file__).with_name("moved_ports.c"))
+    return kept
+
+
+def moved_ports(ports):
+    """The variables with which a server's connections to these stored ports go to other ones."""
+    variables = {f"MOVED_PORT_{stored}": str(moved) for stored, moved in ports.items()}
+    return variables | {"LD_PRELOAD": f"{compiled_preload().name}/moved_ports.so"}
+
+
 @contextlib.contextmanager
 def writing_fixture(*names):
     """Runs the block in an empty directory, and packs these files into the archive that the command line names."""

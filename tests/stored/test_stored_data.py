@@ -34,17 +34,9 @@ def test_a_single_members_directory_opens_and_takes_writes(expected):
         assert observe.contents(address) == written
 
 
-@pytest.fixture(scope="module")
-def moved_ports(tmp_path_factory):
-    library = tmp_path_factory.mktemp("preload") / "moved_ports.so"
-    observe.run("cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("moved_ports.c"))
-    return str(library)
-
-
-def test_two_members_of_three_come_up_whole_and_take_writes(expected, servers, moved_ports):
+def test_two_members_of_three_come_up_whole_and_take_writes(expected, servers):
     listening = {name: servers.address() for name in PEERS}
-    env = {f"MOVED_PORT_{PEERS[name].split(':')[1]}": address.split(":")[1] for name, address in listening.items()}
-    env["LD_PRELOAD"] = moved_ports
+    env = observe.moved_ports({PEERS[name].split(":")[1]: listening[name].split(":")[1] for name in PEERS})
     members = []
     for name in "initial", "joined":
         flags = "--name", name, "--advertise-peer", f"http://{PEERS[name]}"
