@@ -165,7 +165,7 @@ def test_every_member_serves_a_service_that_only_one_keeps(servers, name, closed
 
     until("one replica", lambda: sources() == ["mirror", "mirror", "replica"])
     timeline = f"/v1/inventory/services/db/timeline?namespace={name}"
-    until("cluster version 4", lambda: all(member.http(timeline)[0] == 200 for member in members))
+    until("every member has the timeline", lambda: all(member.http(timeline)[0] == 200 for member in members))
     for view in views:
         until("the eviction", lambda view=view: is_evicted(view))
         assert "refused" in until("the probe", lambda view=view: probe_failure(view))["output"]

@@ -63,19 +63,6 @@ def test_a_verdict_tells_nothing_of_a_secret_to_a_user_who_may_not_read_it(serve
     assert "want integer" in by_bob(type="integer")[1]
 
 
-def test_a_version_that_passed_with_its_placeholder_can_be_read_and_restored(servers, schema):
-    server = servers.start("serve", *key_flags(servers, KEY), "--max-cluster-version", 6)
-    publish(server, "a.yaml", URL + PROFILE, *BAD, *schema(pattern=r"^\S+$"))
-    server.stop()
-    del server.command[-2:]
-    server.start().wait()
-    assert "hunter two" in read(server)
-    assert "with its secret filled in" in failure(publish(server, "a.yaml", URL, check=False))[1]
-    publish(server, "a.yaml", URL, *GOOD)
-    config(server, "revert", "a.yaml")
-    assert "hunter two" in read(server)
-
-
 def test_a_pattern_may_repeat_a_unicode_class(servers, schema):
     flags = schema(items={"pattern": r"^[\p{L}\w .-]{1,255}$"})
     content = f"url: [Zoë 2, a/b, {'é' * 255}, {'é' * 256}]"

@@ -36,6 +36,27 @@ def test_a_restored_cluster_compacts_by_size_across_its_gap_in_revisions(servers
     assert not is_kept(restored, revisions[0]) and is_kept(restored, revisions[30])
 
 
+@pytest.mark.parametrize(
+    "start",
+    [
+        ("serve", "--quota", QUOTA, "--auto-compaction-retention", "1h"),
+        ("serve", "--quota", QUOTA, "--auto-compaction-mode", "revision", "--auto-compaction-retention", 10_000),
+        ("quorate-etcd", "--quota-backend-bytes", QUOTA, "--auto-compaction-retention", "1h"),
+    ],
+    ids=["period", "revisions", "quorate etcd"],
+)
+def test_a_retention_gives_way_to_the_quota(servers, start):
+    revisions = overwrite(server := servers.start(*start), 80)
+    assert not is_kept(server, revisions[0]) and is_kept(server, revisions[-10])
+
+
+def test_a_cluster_restored_from_etcd_compacts(servers):
+    etcd, restored = servers.start("etcd"), servers.member("serve", "--quota", QUOTA)
+    etcd.etcdctl("snapshot", "save", snapshot := servers.directory / "etcd.db")
+    run(QUORATE, "snapshot", "restore", snapshot, "--data-dir", restored.data)
+    assert not is_kept(restored, overwrite(restored.start().wait(), 80)[0])
+
+
 def test_a_standby_compacts_by_its_own_quota_and_a_late_mirror_catches_up(servers):
     source, small, late = (servers.start("serve", "--quota", quota) for quota in (QUOTA, QUOTA // 2, QUOTA))
 

@@ -4,28 +4,27 @@ import contextlib
 import itertools
 import random
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import grpc
+import observe
 from faults import delay_syncs, delayed
 from filling import MIB, Store, pb
 from servers import until
-from store_format import HELD, formats
+from store_format import formats
 
 
 def value(number):
     return random.Random(number).randbytes((10, 2_100, 17_000, 300_000)[number % 4])
 
 
-def test_an_old_store_is_packed_live_and_survives_kills(servers):
-    [server] = delayed([servers.member("serve", *HELD)])
+def test_an_old_store_is_packed_live_and_survives_kills(servers, tmp_path):
+    observe.extract(Path(observe.__file__).with_name("cluster-version-4.tar.xz"), tmp_path)
+    [server] = delayed([servers.member("serve", data=tmp_path / "single")])
+    assert max(formats(server.data)) < 5
     store, file = Store(servers, server.start().wait()), server.data / "store/store.redb"
-    store.fill(3_000, 2_100)
-    store.start_defragmentation().result()
     hashes = {(revision := store.put(b"old")): store.hash(revision)}
-    server.stop()
-    assert formats(server.data) == {1}
     unpacked = file.stat().st_blocks * 512
-    del server.command[-len(HELD) :]
 
     def restart():
         server.kill()
@@ -62,5 +61,4 @@ def test_an_old_store_is_packed_live_and_survives_kills(servers):
     values = [store.kv.Range(pb.RangeRequest(key=b"new/%d" % number)).kvs[0].value for number in range(len(written))]
     assert all(found == value(number) for number, found in enumerate(values))
     assert 5 in formats(server.data)
-    assert b"auto-defrag" not in file.read_bytes(), "an upgraded cluster defragments only on request"
-    assert file.stat().st_blocks * 512 < 0.75 * unpacked + 1.1 * sum(map(len, values))
+    assert file.stat().st_blocks * 512 < unpacked + MIB + 1.1 * sum(map(len, values))

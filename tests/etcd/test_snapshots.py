@@ -80,17 +80,11 @@ def test_serve_saves_for_etcd_on_request_even_a_revision_without_a_write(servers
     assert keys(etcd.start().wait()) == keys(bumped)
 
 
-@pytest.mark.parametrize(("flags", "is_native"), [((), False), (("--max-cluster-version=3",), True)])
-def test_etcd_mode_sends_etcds_format_to_etcdctl_unless_an_upgrade_is_held(servers, tmp_path, flags, is_native):
-    members = [servers.member("quorate-etcd"), servers.member("serve", *flags)]
-    cluster = ",".join(f"{member.name}={member.peer_url}" for member in members)
-    for member in members:
-        member.command += ["--initial-cluster", cluster, "--initial-cluster-token=mixed"]
-        member.start()
-    server = members[0].wait(version=3 if is_native else None)
+def test_etcd_mode_sends_etcds_format_to_etcdctl(servers, tmp_path):
+    server = servers.start("quorate-etcd")
     server.etcdctl("snapshot", "save", tmp_path / "etcdctl.db")
     server.quorate("snapshot", "save", tmp_path / "native.db")
-    assert (tmp_path / "etcdctl.db").read_bytes().startswith(b"quorsnap") == is_native
+    assert not (tmp_path / "etcdctl.db").read_bytes().startswith(b"quorsnap")
     assert (tmp_path / "native.db").read_bytes().startswith(b"quorsnap")
     assert status(tmp_path / "etcdctl.db")["hash"] == status(tmp_path / "native.db")["hash"]
 

@@ -56,13 +56,11 @@ def hold_defragmentation(server, store):
     return running
 
 
-@pytest.mark.parametrize("version", [5, 6])
-def test_a_defragmentation_has_room_or_is_refused_or_abandoned(servers, version):
+def test_a_defragmentation_has_room_or_is_refused_or_abandoned(servers):
     (disk := servers.directory / "disk").mkdir()
     options = {"binary": with_tmpfs(disk, "512m"), "data": disk / "data"}
-    [server] = delayed([servers.member("serve", "--max-cluster-version", version, **options)])
+    [server] = delayed([servers.member("serve", **options)])
     store = Store(servers, server.start().wait())
-    # Unpacked, each takes twice its size.
     store.fill(6_000, 2_048)
     store.start_defragmentation().result()
     size = gauge(server, "disk_bytes")
@@ -176,7 +174,6 @@ def test_members_return_free_space_in_turn_once_all_are_up(servers):
     for member in members:
         until_logged(member, "defragmentation finished")
         assert gauge(member, "disk_bytes") < 8 * MIB
-        assert b"auto-defrag" in (member.data / "store/store.redb").read_bytes(), "the default of a new cluster"
     logs = "".join(member.output() for member in members)
     events = sorted(re.findall(r"(\d{4}-\S+Z).*defragmentation (started|finished)", logs))
     assert [event for _, event in events] == ["started", "finished"] * 3

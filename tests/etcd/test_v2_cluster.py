@@ -89,12 +89,9 @@ def test_a_standby_and_a_restored_backup_have_the_tree_and_its_history(servers):
     assert index_of(next(events)) == 4
 
 
-def test_writes_wait_for_the_cluster_version_and_any_leader_expires_keys(servers):
-    server = servers.start("serve", "--enable-v2", "--max-cluster-version", 3)
-    assert "need cluster version 4" in Keys(server).put("/k").body["cause"]
-    server.kill()
-    del server.command[-2:]
-    assert Keys(server.start().wait()).put("/k", ttl=1).status == 201
+def test_any_leader_expires_keys(servers):
+    server = servers.start("serve", "--enable-v2")
+    assert Keys(server).put("/k", ttl=1).status == 201
     server.kill()
     server.command.remove("--enable-v2")
     server.start().wait()

@@ -309,11 +309,6 @@ def test_a_promoted_standby_enforces_the_quotas_that_its_mirror_ignores(servers)
     rejected(standby.put("shop/b", 10), "namespace shop on stored bytes")
 
 
-def test_a_quota_needs_cluster_version_5(servers):
-    anyone = User(servers.start("serve", "--max-cluster-version", 4))
-    assert "cluster version 5" in anyone.quorate("quota", "set", "user", "ci", "--leases", 1, check=False).stderr
-
-
 def test_mistakes_are_named_and_a_rate_limit_is_no_outage(servers):
     server = servers.start("serve", *FAST)
     root = secure(server)

@@ -357,13 +357,6 @@ def test_sessions_end_and_the_sdk_follows_a_rotated_token(servers, issuer):
         until("the new token is used", lambda: client.put("dev/a", "2") or True, ignoring=quorate.QuorateError)
 
 
-def test_it_needs_cluster_version_5(servers, issuer):
-    server = servers.start("serve", *CHEAP, *issuer.flags, "--max-cluster-version", "4")
-    server.quorate("user", "add", "shop", "--no-password")
-    for line in "sso map dev root", "sso bind shop prod/shop":
-        assert "need cluster version 5" in server.quorate(*line.split(), check=False).stderr
-
-
 @pytest.mark.parametrize(
     ("flags", "message"),
     [

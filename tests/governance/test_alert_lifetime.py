@@ -181,11 +181,3 @@ def server(module_servers):
 def test_a_bad_silence_is_rejected_with_a_next_step(server, body, hint):
     response = server.http("/v1/alerts/silences", json.dumps(body))
     assert response[0] == 400 and hint in response[1]
-
-
-def test_silences_and_the_history_wait_for_cluster_version_5(servers):
-    server = servers.start("serve", *FLAGS, "--max-cluster-version", "4")
-    rejected = cli(server, "alerts", "silence", "web", "--for", "1h", check=False)
-    assert rejected.returncode == 1 and "cluster version 5" in rejected.stderr
-    pass_a_resolution(server, "web")
-    assert shown(server, "alerts", "history") == []

@@ -1,9 +1,8 @@
-"""Policies with request headers and verified callers in the server: `explain`, and the cluster version."""
+"""Policies with request headers and verified callers in the server, as `explain` shows them."""
 
 import json
 
 import pytest
-from servers import QUORATE, run, until
 
 POLICY = """\
 service: orders
@@ -52,16 +51,3 @@ def test_an_invalid_header_name_is_a_usage_error(server):
     done = server.quorate("policy", "explain", "orders", "--header", "x user: 1", check=False)
     assert done.returncode == 2 and 'invalid header name "x user"' in done.stderr
     assert server.http("/v1/policies/orders/explain?headers=x%20user=1")[0] == 400
-
-
-def test_the_new_fields_wait_for_cluster_version_5(servers, server):
-    older = servers.start("serve", "--max-cluster-version", 4)
-    older.quorate("policy", "apply", "-", stdin="{service: plain, call: {timeout: 1s}}")
-    for text in (POLICY, "{service: '*', rollout: {max_error_rate: 1%}}"):
-        done = older.quorate("policy", "apply", "-", stdin=text, check=False)
-        assert done.returncode != 0 and "need cluster version 5" in done.stderr
-
-    standby = servers.start("serve", "--max-cluster-version", 4)
-    mirror = servers.spawn("mirror", QUORATE, "mirror", "--from", server.client, "--to", standby.client, "--once")
-    until("the standby rejects the policy", lambda: "need cluster version 5" in mirror.output())
-    assert json.loads(run(QUORATE, "policy", "list", "--endpoints", standby.client, "--output", "json").stdout) == []

@@ -80,29 +80,10 @@ def fetch(url, data=None, method=None, headers=None, context=None):
         return None, str(error)
 
 
-def supported_version(metrics):
-    """The highest cluster version of the server with these metrics. Release 6ea089f reports none."""
-    found = re.search(r'^quorate_build_info{.*max_cluster_version="(\d+)"', metrics, re.MULTILINE)
-    return int(found[1]) if found else 1
-
-
-def is_settled(url, context=None, version=None):
-    """Whether a member has a slot table and a cluster version of at least `version`, by default its highest.
-
-    A new cluster commits both just after its first election. Until then every member holds all slots, and the
-    features of later versions are rejected.
-    """
+def is_settled(url, context=None):
+    """Whether a member has a slot table, which a new cluster commits just after its first election."""
     status, metrics = fetch(f"{url}/metrics", context=context)
-
-    def gauge(name, default):
-        found = re.search(rf"^{name} (\d+)$", metrics, re.MULTILINE)
-        return int(found[1]) if found else default
-
-    return (
-        status == 200
-        and gauge("quorate_registry_table_epoch", 0) > 0
-        and gauge("quorate_cluster_version", 1) >= (version or supported_version(metrics))
-    )
+    return status == 200 and bool(re.search(r"^quorate_registry_table_epoch [1-9]", metrics, re.MULTILINE))
 
 
 class Program:
@@ -185,12 +166,11 @@ class Server(Program):
         self.ready_file.unlink(missing_ok=True)
         return super().start()
 
-    def wait(self, context=None, *, quorum=True, version=None):
+    def wait(self, context=None, *, quorum=True):
         """Waits until the member is ready: it has written its ready file, has a quorum, and `is_settled`.
 
         Only `serve` writes a ready file, and etcd has nothing to settle. With TLS, `context` is a client's
-        ssl.SSLContext. `quorum=False` waits only for the file. `version` is the cluster version to wait for if another
-        member holds it down.
+        ssl.SSLContext. `quorum=False` waits only for the file.
         """
         self.context = context or self.context
         if self.kind == "serve":
@@ -198,10 +178,7 @@ class Server(Program):
         if quorum:
             self.until(f"{self.name} is healthy", lambda: self.http("/health")[0] == 200)
         if quorum and self.kind != "etcd":
-            held = re.search(r"--max-cluster-version[= ](\d+)", " ".join(map(str, self.command)))
-            version = version or (held and int(held[1]))
-            what = f"{self.name} has a slot table and its cluster version"
-            self.until(what, lambda: is_settled(self.url, self.context, version))
+            self.until(f"{self.name} has a slot table", lambda: is_settled(self.url, self.context))
         return self
 
     def ready(self):

@@ -2,9 +2,6 @@
 
 from pathlib import Path
 
-# The flags with which a member keeps writing single rows.
-HELD = ["--max-cluster-version", "5"]
-
 
 def formats(data):
     """The format numbers in a store's file, also those in pages that are free by now."""

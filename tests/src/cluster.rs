@@ -163,10 +163,8 @@ impl Cluster {
         for member in &mut self.members {
             member.until_serving()?;
         }
-        let allowed = self.members.iter().map(Server::max_cluster_version);
-        let max_version = allowed.min().unwrap_or(u32::MAX);
         for member in &mut self.members {
-            member.until_ready(max_version)?;
+            member.until_ready()?;
         }
         Ok(())
     }
@@ -205,7 +203,7 @@ impl Cluster {
         flags.extend(extra.iter().map(ToString::to_string));
         let number = self.prepare_one(|_| flags)?;
         self.members[number].restart()?;
-        self.members[number].until_joined()?;
+        self.members[number].until_ready()?;
         Ok(number)
     }
 

@@ -96,13 +96,9 @@ impl Server {
     pub fn start_binary(binary: &Path, extra: &[&str]) -> Result<Self> {
         let mut server = Self::prepare_alone(binary, extra)?;
         server.restart()?;
-        if server.flag("--join").is_some() {
-            server.until_joined()?;
-        } else if !server
-            .flag("--initial-cluster")
-            .is_some_and(|all| all.contains(','))
-        {
-            server.until_ready(server.max_cluster_version())?;
+        let initial = server.flag("--initial-cluster");
+        if server.flag("--join").is_some() || !initial.is_some_and(|all| all.contains(',')) {
+            server.until_ready()?;
         }
         Ok(server)
     }
@@ -227,26 +223,15 @@ impl Server {
         Ok(())
     }
 
-    /// Waits until a server that serves is ready, in a cluster whose members allow at most this version.
-    pub(crate) fn until_ready(&mut self, max_version: u32) -> Result<()> {
+    /// Waits until a server that serves is ready.
+    pub(crate) fn until_ready(&mut self) -> Result<()> {
         let has_tls = self
             .flag("--listen-metrics-urls")
             .is_some_and(|urls| urls.starts_with("https:"));
         match self.metrics.clone() {
-            Some(address) if !has_tls => self.poll(|| readiness::check(&address, max_version)),
+            Some(address) if !has_tls => self.poll(|| readiness::check(&address)),
             _ => Ok(()),
         }
-    }
-
-    /// The same for a server that has joined. It takes the version that the cluster has, with the slot table.
-    pub(crate) fn until_joined(&mut self) -> Result<()> {
-        self.until_ready(0)
-    }
-
-    /// The cluster version that its flags allow.
-    pub(crate) fn max_cluster_version(&self) -> u32 {
-        let held = self.flag("--max-cluster-version");
-        held.and_then(|held| held.parse().ok()).unwrap_or(u32::MAX)
     }
 
     /// The value of one of the further flags.

@@ -24,7 +24,6 @@ use tonic_health::pb::health_client::HealthClient;
 
 pub use self::http::Busy;
 pub use self::pool::{Lane, Pool, max_in_flight};
-pub use self::tls::check_version;
 use crate::dial::dial;
 
 use crate::printable::printable;

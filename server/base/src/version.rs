@@ -1,17 +1,7 @@
-//! The cluster version, which gates everything that an older member would not understand.
+//! The cluster version, which gates everything that a member of the previous release would not understand.
 //!
-//! | Version | Peer protocol | Adds |
-//! |---|---|---|
-//! | 1 | 3 | |
-//! | 2 | 4 | the `BoundedWrite` command; `IDENTITY` format 4 |
-//! | 3 | 5 | users and roles: the `Attributed` and `AuthChange` commands, store format 2, snapshot format 3 |
-//! | 4 | 6 | standby clusters: the `StandbyChange` command, store format 3, snapshot format 4; the `V2Write` command; snapshots in etcd's format |
-//! | 5 | 7 | policy fields for headers, verified callers and a rollout's bounds; silences and the history of alerts; quotas; turns for the catalog; the `ConsulWrite` command, store format 4, snapshot format 6; several Consul checks; single sign-on; edge nodes; over 16 members without a vote; longer pauses between traffic batches; configuration documents and the rights on them; regions and links |
-//! | 6 | 8 | documents' sections, rules and recursive schemas; the last step, the programs and the checks of a release; the installation's record and handovers; links' learned addresses; probes at edge nodes; Consul's nodes; Nacos's updates, betas and namespaces; packed rows, store format 5 |
-//! | 7 | 9 | the releases of one push as a group; a push's deletions; the mark on versions that no push has had; splits in a policy's history; schemas that judge secrets, or have large patterns |
-//! | 8 | 10 | edge nodes that time their hosts' Consul checks, and leave; packed Consul tags |
-//!
-//! `tasks::cluster_version` raises it through the log once every member allows the next one. It never falls.
+//! A member runs at [`FLOOR`] or above, whatever its data records. `tasks::cluster_version` raises the version through the
+//! log once every member allows the next one. It never falls.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -83,6 +73,8 @@ pub const HEDGING: u32 = 8;
 pub const SUCCESS_EVIDENCE: u32 = 8;
 /// The first version whose members read `.env` documents, and the YAML that only libyaml accepts.
 pub const DOCUMENT_SYNTAXES: u32 = 8;
+/// The oldest version that this binary runs at. Stored data of older ones opens.
+pub const FLOOR: u32 = 8;
 /// The newest version that this binary supports.
 pub const SUPPORTED: u32 = 8;
 
@@ -96,8 +88,9 @@ pub const fn protocol(version: u32) -> u32 {
 pub struct ClusterVersion(Arc<AtomicU32>);
 
 impl ClusterVersion {
-    pub fn new(version: u32) -> Self {
-        Self(Arc::new(AtomicU32::new(version)))
+    /// Starts at the `recorded` version, or at [`FLOOR`] if that is higher.
+    pub fn new(recorded: u32) -> Self {
+        Self(Arc::new(AtomicU32::new(recorded.max(FLOOR))))
     }
 
     pub fn get(&self) -> u32 {

@@ -16,7 +16,7 @@ const MAX_STANDBYS: usize = 8;
 const MAX_ADDRESSES: usize = 16;
 const MAX_ADDRESS_BYTES: usize = 300;
 
-/// `None` below cluster version 6. A standby has that of its source.
+/// `None` until the first leader has stored it. A standby has that of its source.
 pub fn of(catalog: &Catalog) -> Option<Installation> {
     let mirrored = handover::pending(catalog).and_then(|handover| handover.installation);
     mirrored.or_else(|| own(catalog))

@@ -188,13 +188,7 @@ fn a_full_history_of_policies_loses_the_oldest_revisions_of_its_largest_author()
                 signature: signed(user),
                 ..PolicyChangeOptions::default()
             };
-            let plan = policies::plan(
-                &catalog,
-                &[edit],
-                &options,
-                quorate_server_base::version::POLICIES,
-            )
-            .unwrap();
+            let plan = policies::plan(&catalog, &[edit], &options).unwrap();
             assert!(catalog.amend(plan.amendment.unwrap()));
         }
         let lost = if bytes == 1 { 2 } else { 1 };

@@ -4,7 +4,7 @@
 //! Nothing here has a default: absence is how the layers know what to take from the next.
 
 use std::net::SocketAddr;
-use std::num::{NonZeroU16, NonZeroU32};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
@@ -23,7 +23,8 @@ use super::staging::OutsideSetting;
 use super::tls::TlsArguments;
 use super::trace_url::TraceUrl;
 use super::values::{
-    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, positive,
+    AllowedHost, ByteSize, Count, LogFormat, LogLevel, Origin, Percent, Period, cluster_version,
+    positive,
 };
 
 macro_rules! settings {
@@ -245,9 +246,9 @@ settings! {
     /// Hold the cluster version at this number during a rolling upgrade, so that members can go back to the previous
     /// release. One member with this setting holds the whole cluster. It cannot lower a version that has risen
     /// [default: the newest that all members support]
-    #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N", value_parser = positive::<NonZeroU32>,
+    #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N", value_parser = cluster_version,
           help_heading = "Cluster", hide_env_values = true)]
-    max_cluster_version: NonZeroU32,
+    max_cluster_version: u32,
 
     /// Behaviour of Consul's and Nacos's APIs where earlier releases differed from those servers. Use the same value on
     /// every member. An edge node needs it only until it has joined [default: current; legacy in a cluster that began below cluster version 6]
@@ -337,15 +338,14 @@ settings! {
     auto_compaction_mode: CompactionMode,
 
     /// How much key-value history automatic compaction keeps. In periodic mode, a number of hours or a duration
-    /// such as 30m or 1h30m; in revision mode, a number of revisions. 'quota' compacts the oldest history when the
-    /// store reaches 90% of --quota, and 0 keeps everything. A cluster that an earlier release created keeps everything
-    /// unless this is set [default: quota]
+    /// such as 30m or 1h30m; in revision mode, a number of revisions. 'quota' keeps as much as fits. The oldest history
+    /// also goes when the store reaches 90% of --quota, unless this is 0, which keeps everything [default: quota]
     #[arg(long, env = "QUORATE_AUTO_COMPACTION_RETENTION", value_name = "RETENTION",
           help_heading = "Compaction", hide_env_values = true)]
     auto_compaction_retention: String,
 
     /// Defragment this member once a third of its store's file has stayed free for this long. Members take turns, and
-    /// keep serving. 0 disables it, and is the default in a cluster that an earlier release created [default: 2h]
+    /// keep serving. 0 disables it [default: 2h]
     #[arg(long, env = "QUORATE_AUTO_DEFRAG_AFTER", value_name = "DURATION",
           help_heading = "Compaction", hide_env_values = true)]
     auto_defrag_after: Period,
@@ -443,8 +443,7 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_streams_per_connection: u32,
 
-    /// Maximum number of namespaces that have a service on this node. In a cluster
-    /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
+    /// Maximum number of namespaces that have a service on this node [default: 100000]
     #[arg(long, env = "QUORATE_MAX_NAMESPACES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_namespaces: Count,
@@ -454,8 +453,7 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_services_per_namespace: Count,
 
-    /// Maximum number of service instances on this node, including replicas and mirrors. In a cluster
-    /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
+    /// Maximum number of service instances on this node, including replicas and mirrors [default: 5000000]
     #[arg(long, env = "QUORATE_MAX_INSTANCES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_instances: Count,
@@ -477,20 +475,17 @@ settings! {
           help_heading = "Limits", hide_env_values = true)]
     max_sessions: Count,
 
-    /// Maximum number of leases in the cluster. In a cluster
-    /// upgraded from a release without this limit, the default only logs a warning [default: 5000000]
+    /// Maximum number of leases in the cluster [default: 5000000]
     #[arg(long, env = "QUORATE_MAX_LEASES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_leases: Count,
 
-    /// Maximum number of clients that hold or wait for one lock or election. In a cluster
-    /// upgraded from a release without this limit, the default only logs a warning [default: 100000]
+    /// Maximum number of clients that hold or wait for one lock or election [default: 100000]
     #[arg(long, env = "QUORATE_MAX_WAITERS", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_waiters: Count,
 
-    /// Maximum number of watches of keys on this member. In a cluster
-    /// that release 0.1.0 created, the default only logs a warning [default: 5000000]
+    /// Maximum number of watches of keys on this member [default: 5000000]
     #[arg(long, env = "QUORATE_MAX_WATCHES", value_name = "N",
           help_heading = "Limits", hide_env_values = true)]
     max_watches: Count,

@@ -45,7 +45,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::receivers::Receivers;
 use quorate_server_base::secret_keys::SecretKeys;
 pub use quorate_types::input::text::decode;
-pub use retention::{NearQuota, Retention};
+pub use retention::Retention;
 pub use secure::CaFiles;
 pub use staging::OutsideSetting;
 pub use tls::{CipherSuite, Issued, PortTls, TlsSettings, TlsVersion};
@@ -136,9 +136,10 @@ pub struct Config {
     pub protocol_rules: Option<quorate_protocol_rules::Rules>,
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
-    pub near_quota: NearQuota,
-    /// Zero: never. `None`: the cluster's default.
-    pub auto_defrag_after: Option<Duration>,
+    /// Whether history stays even if it fills the quota or the disk.
+    pub keeps_all_history: bool,
+    /// Zero: never.
+    pub auto_defrag_after: Duration,
     pub timing: Timing,
     pub watch_progress_interval: Duration,
     /// `None`: never.
@@ -199,15 +200,19 @@ impl Config {
         let receivers = alerts::receivers(&settings).map_err(usage)?;
         let backups = BackupSettings::of(&settings).map_err(usage)?;
         let join = settings.join.unwrap_or_default().into_iter();
-        let auto_compaction = Retention::parse(
-            settings.auto_compaction_mode.unwrap_or_default(),
-            settings.auto_compaction_retention.as_deref().unwrap_or("0"),
-        )
-        .map_err(usage)?;
-        let near_quota = NearQuota::of(
-            settings.auto_compaction_retention.as_deref(),
-            settings.from_etcd,
-        );
+        // etcd's default keeps everything.
+        let default = if settings.from_etcd {
+            "0"
+        } else {
+            retention::QUOTA
+        };
+        let retention = settings
+            .auto_compaction_retention
+            .as_deref()
+            .unwrap_or(default);
+        let mode = settings.auto_compaction_mode.unwrap_or_default();
+        let auto_compaction = Retention::parse(mode, retention).map_err(usage)?;
+        let keeps_all_history = auto_compaction.is_none() && retention != retention::QUOTA;
         let discovery = TokenDiscovery::of(
             settings.discovery_endpoints,
             settings.discovery_token,
@@ -283,9 +288,13 @@ impl Config {
             is_staging: false,
             staging_allow: settings.staging_allow.unwrap_or_default(),
             auto_compaction,
-            near_quota,
-            auto_defrag_after: (settings.auto_defrag_after.map(|period| period.0))
-                .or(settings.from_etcd.then_some(Duration::ZERO)),
+            keeps_all_history,
+            auto_defrag_after: match settings.auto_defrag_after {
+                Some(period) => period.0,
+                None if settings.from_etcd => Duration::ZERO,
+                // Twice the longest interval of automatic compaction.
+                None => Duration::from_secs(2 * 3600),
+            },
             timing: Timing::new(
                 settings
                     .heartbeat_interval
@@ -298,9 +307,7 @@ impl Config {
                 .watch_progress_interval
                 .map_or(Duration::from_secs(600), |period| period.0),
             protocol_rules: settings.protocol_rules,
-            max_cluster_version: settings
-                .max_cluster_version
-                .map_or(u32::MAX, std::num::NonZeroU32::get),
+            max_cluster_version: settings.max_cluster_version.unwrap_or(u32::MAX),
             corruption_check_interval: settings
                 .corruption_check_interval
                 .map_or(Some(Duration::from_secs(12 * 3600)), |period| {

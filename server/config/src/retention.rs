@@ -25,27 +25,8 @@ pub enum Retention {
     Revisions(i64),
 }
 
-/// Whether the oldest history is compacted when the store is nearly at its quota.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NearQuota {
-    Keep,
-    Compact,
-    /// Unless an earlier release created the cluster.
-    CompactIfNew,
-}
-
 /// The retention that keeps what the quota allows.
-const QUOTA: &str = "quota";
-
-impl NearQuota {
-    pub(crate) fn of(retention: Option<&str>, from_etcd: bool) -> Self {
-        match retention {
-            Some(QUOTA) => Self::Compact,
-            None if !from_etcd => Self::CompactIfNew,
-            _ => Self::Keep,
-        }
-    }
-}
+pub(crate) const QUOTA: &str = "quota";
 
 impl Retention {
     /// Reads it as the mode has it; `None` is no compaction on a schedule.

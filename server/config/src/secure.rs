@@ -6,9 +6,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::ValueEnum as _;
+use quorate_server_base::authority;
 use quorate_server_base::authority::files::Files;
 use quorate_server_base::authority::{CA_LIFETIME, DAY, JoinToken, MEMBER_URI_PREFIX};
-use quorate_server_base::{authority, version};
 use quorate_types::input;
 
 use super::{Config, Duty, Issued, PeerUrl, PortTls, Role, ServeArguments, Transport, file};
@@ -176,12 +176,6 @@ impl Config {
     /// # Errors
     /// One sentence, if another setting contradicts that.
     pub fn make_secure(&mut self) -> Result<(), String> {
-        if self.max_cluster_version < version::AUTH {
-            return Err(format!(
-                "a secure cluster needs cluster version {}; raise or remove 'max-cluster-version'",
-                version::AUTH
-            ));
-        }
         let (client, peer) = (&self.tls.client, &self.tls.peer);
         let has_files = |port: &PortTls| {
             let files = [

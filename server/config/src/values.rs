@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::Arg;
 use http::HeaderValue;
+use quorate_server_base::version::FLOOR;
 use quorate_types::input;
 use tracing_subscriber::EnvFilter;
 
@@ -33,6 +34,17 @@ pub(super) fn positive<T: TryFrom<NonZeroU64>>(text: &str) -> Result<T, String> 
     let number = NonZeroU64::new(input::count(text).map_err(cause)?);
     T::try_from(number.ok_or("the value must be at least 1")?)
         .map_err(|_| "the value is too large".to_owned())
+}
+
+/// Parses a cluster version that this binary can run at.
+pub(super) fn cluster_version(text: &str) -> Result<u32, String> {
+    let version = input::count(text).map_err(cause)?;
+    if version < FLOOR {
+        return Err(format!(
+            "this release runs at cluster version {FLOOR} or above; remove the setting"
+        ));
+    }
+    Ok(version)
 }
 
 /// The message of a parser's error.

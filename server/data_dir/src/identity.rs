@@ -232,8 +232,9 @@ impl Identity {
         self
     }
 
+    /// The newest cluster version that the member had applied when the file was read; 0 if none.
     pub fn cluster_version(&self) -> u32 {
-        self.cluster_version.unwrap_or(version::FIRST)
+        self.cluster_version.unwrap_or(0)
     }
 
     /// The same, once the cluster version has risen.
@@ -248,21 +249,12 @@ impl Identity {
 
     /// Whether the member bootstrapped an empty cluster, with a release that has cluster versions.
     pub fn began_new_cluster(&self) -> bool {
-        self.created_with > version::FIRST && !self.recovered && self.origin() != Origin::Joined
-    }
-
-    /// The newest cluster version of the release with which the member [began a new cluster](Self::began_new_cluster), or 0.
-    pub fn began_cluster_with(&self) -> u32 {
-        if self.began_new_cluster() {
-            self.created_with
-        } else {
-            0
-        }
+        self.created_with > 1 && !self.recovered && self.origin() != Origin::Joined
     }
 
     /// Whether the directory was created by a release that imports etcd's files.
     pub(super) fn knows_etcd_imports(&self) -> bool {
-        self.created_with >= version::ETCD_SNAPSHOTS
+        self.created_with >= 4
     }
 
     /// How the member came to its cluster.

@@ -62,15 +62,12 @@ impl Directory {
         key: &ServiceKey,
         requester: &dyn Requester,
         limits: &Limits,
-        is_upgraded: bool,
     ) -> Result<(), Error> {
         let namespace = self.namespaces.get(key.namespace());
         let Some(namespace) = namespace.filter(|one| one.holder.is_some()) else {
             let holder = holder_of_namespace(requester);
             let usage = self.registered.usage(&holder.id, holder.is_root);
-            return limits
-                .namespaces
-                .check_share("namespace", usage, is_upgraded);
+            return limits.namespaces.check_share("namespace", usage);
         };
         let (holder, limit) = (
             Holder::of(requester, key.namespace()),

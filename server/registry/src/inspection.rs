@@ -11,8 +11,7 @@ use crate::plane::Plane;
 const MAX_EVENTS: usize = 200;
 
 impl Registry {
-    /// Inspects a service at any node, this one included; `None` if that node does not respond. A node of a release
-    /// before cluster version 4 must not be asked: its empty response would count as a broken link.
+    /// Inspects a service at any node, this one included; `None` if that node does not respond.
     pub async fn inspect(
         &self,
         member: u64,

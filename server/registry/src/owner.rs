@@ -45,7 +45,7 @@ pub(crate) struct Keeper {
     pub(crate) run: Arc<Run>,
     /// Whether it lives by heartbeats of its own, which may as well come to another node.
     pub(crate) leased: bool,
-    /// As in [`Lease`]. A node of an earlier release sends neither.
+    /// As in [`Lease`].
     pub(crate) user: Option<Arc<User>>,
     pub(crate) bound_at: u32,
 }

@@ -10,7 +10,7 @@ use quorate_proto::v1::RegistryEffect;
 use quorate_proto::v1::registry_answer::Body as Answer;
 use quorate_proto::v1::registry_request::Body as Question;
 use quorate_proto::{convert, v1};
-use quorate_types::{Error, ErrorCode, Instance, SLOTS, ServiceKey};
+use quorate_types::{Error, Instance, SLOTS, ServiceKey};
 
 use crate::Registry;
 use crate::overrides::{Overrides, Rules};
@@ -20,30 +20,21 @@ use crate::service::Service;
 
 impl Registry {
     /// The effect of a change of the overrides on the services with a matching instance, by name. Looks at every
-    /// instance that may match, so call it where that may take a moment. `may_ask` is whether all other nodes know
-    /// this request.
+    /// instance that may match, so call it where that may take a moment.
     ///
     /// # Errors
     /// `Unavailable` if a slot has no replica that can be asked.
     pub async fn preview_overrides(
         &self,
         change: v1::RegistryPreview,
-        may_ask: bool,
     ) -> Result<Vec<RegistryEffect>, Error> {
         let plane = &self.plane;
         let (here, lacking) = plane.read_here(|| plane.preview_here(&change));
         let mut responses = vec![here];
-        if may_ask {
-            for answer in plane.gather(Question::Preview(change), &lacking).await? {
-                if let Answer::Previewed(theirs) = answer {
-                    responses.push(theirs);
-                }
+        for answer in plane.gather(Question::Preview(change), &lacking).await? {
+            if let Answer::Previewed(theirs) = answer {
+                responses.push(theirs);
             }
-        } else if (0..SLOTS).any(|slot| !plane.slots.lock_number(slot).is_kept()) {
-            return Err(Error::new(
-                ErrorCode::Unavailable,
-                "counting the instances of other data nodes needs cluster version 4; upgrade all members",
-            ));
         }
         // Of each service, the counts of the replica that knows the most instances.
         let mut by_service: BTreeMap<ServiceKey, RegistryEffect> = BTreeMap::new();

@@ -3,7 +3,6 @@
 use crate::holders::{Anonymous, Requester};
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_histogram::Distribution;
@@ -467,12 +466,6 @@ impl Registry {
     #[must_use]
     pub fn subscribers(&self) -> Vec<Subscribers> {
         self.plane.audiences.subscribers()
-    }
-
-    /// Sets whether an earlier release created the cluster, in which case a default [`Limit`](crate::Limit) only warns.
-    pub fn set_upgraded(&self, is_upgraded: bool) {
-        let slots = &self.plane.slots;
-        slots.is_upgraded.store(is_upgraded, Ordering::Relaxed);
     }
 
     /// The table it goes by.

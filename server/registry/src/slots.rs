@@ -6,7 +6,6 @@
 use crate::holders::{Anonymous, Requester};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::{Mutex, MutexGuard};
 use quorate_types::{Error, SLOTS, ServiceKey};
@@ -24,8 +23,6 @@ pub(crate) struct Slots {
     slots: Box<[Mutex<Slot>]>,
     directory: Mutex<Directory>,
     limits: Limits,
-    /// See [`Limit`](crate::Limit).
-    pub(crate) is_upgraded: AtomicBool,
     /// How the slots are held, once more: so that nobody has to lock them all to know.
     overview: Mutex<Overview>,
     pub(crate) kept: Kept,
@@ -81,7 +78,6 @@ impl Slots {
             slots: (0..SLOTS).map(slot).collect(),
             directory: Mutex::default(),
             limits,
-            is_upgraded: AtomicBool::new(false),
             kept: Kept::default(),
             overview: Mutex::new(Overview {
                 whole: [if holding == Holding::Whole {
@@ -159,8 +155,7 @@ impl Slots {
     ) -> Result<(), Error> {
         if service.holder.is_none() {
             let mut directory = self.directory.lock();
-            let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
-            directory.check_room(service.key(), requester, &self.limits, is_upgraded)?;
+            directory.check_room(service.key(), requester, &self.limits)?;
             service.set_holder(directory.count(service.key(), requester));
         }
         Ok(())
@@ -168,11 +163,10 @@ impl Slots {
 
     /// Whether [`admit`](Self::admit) would take a new name.
     pub(crate) fn has_room_for(&self, key: &ServiceKey, requester: &dyn Requester) -> bool {
-        let is_upgraded = self.is_upgraded.load(Ordering::Relaxed);
         let room = self
             .directory
             .lock()
-            .check_room(key, requester, &self.limits, is_upgraded);
+            .check_room(key, requester, &self.limits);
         room.is_ok()
     }
 

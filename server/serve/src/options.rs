@@ -68,8 +68,6 @@ pub(super) fn member_options(
         max_answer_bytes: config.max_answer_bytes,
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
         max_cluster_version: config.max_cluster_version,
-        began_new_cluster: data_dir.identity().began_new_cluster(),
-        began_cluster_with: data_dir.identity().began_cluster_with(),
         protocol_rules: config.protocol_rules,
         uses_protocol_rules: (config.front_end_ports.iter())
             .any(|port| port.has_protocol_rules && !port.addresses.is_empty()),

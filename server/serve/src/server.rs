@@ -117,7 +117,7 @@ impl Server {
             options,
             stopping.clone(),
         );
-        cluster_version::adopt(&member, data_dir)?;
+        cluster_version::adopt(&member, data_dir, identity.cluster_version())?;
         let auth = Auth::new(
             member.store().auth().clone(),
             identity.cluster_id.0,
@@ -193,11 +193,7 @@ impl Server {
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(lock_delays::end(member.clone()));
         keepers.spawn(v2_upkeep::keep(member.clone()));
-        keepers.spawn(traffic::exchange(
-            traffic.clone(),
-            registry.clone(),
-            member.options().cluster_version.clone(),
-        ));
+        keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
         keepers.spawn(rollouts::advance(member.clone(), registry.clone()));
@@ -250,7 +246,7 @@ impl Server {
         }
         keepers.spawn(compaction::near_quota::compact(
             member.clone(),
-            config.near_quota,
+            config.keeps_all_history,
         ));
         keepers.spawn(member.node().clone().hand_over_when_unreachable());
         keepers.spawn(auto_defrag::defragment(

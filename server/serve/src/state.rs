@@ -15,6 +15,9 @@ use quorate_types::ErrorCode;
 
 use crate::bootstrap;
 
+/// Maximum number of non-voters. Each member has a connection to and from each of the others.
+pub(crate) const MAX_NON_VOTERS: usize = 128;
+
 /// Recovers, or founds, what a data directory holds. Blocks for as long as that takes.
 ///
 /// # Errors
@@ -56,10 +59,7 @@ pub(super) fn open(
     config.timing = options.timing.clone();
     config.store_timer = store_timer;
     config.lease_reads = options.lease_reads;
-    config.limits.learners = config
-        .limits
-        .learners
-        .max(options.etcd.max_learners.unwrap_or(0));
+    config.limits.learners = MAX_NON_VOTERS.max(options.etcd.max_learners.unwrap_or(0));
     config.promotes = options.auto_promote;
     if let Some(bytes) = test_segment_bytes(options.max_request_bytes) {
         config.wal.segment_bytes = bytes.min(config.wal.segment_bytes);

@@ -67,13 +67,6 @@ impl Service {
     ) -> Result<v1::GrantServiceResponse, ServiceError> {
         self.registry().user(caller).map_err(from_error)?;
         let v1::GrantServiceRequest { role, permission } = request;
-        if permission
-            .as_ref()
-            .is_some_and(|one| one.read_config || one.write_config || one.secrets)
-        {
-            let (member, _) = self.admit_root(caller).await?;
-            super::configs::require_version(member).await?;
-        }
         let change = Change::GrantServices(RoleServices { role, permission });
         self.change_auth(caller, change).await?;
         Ok(v1::GrantServiceResponse {})

@@ -9,7 +9,6 @@ use quorate_proto::v1;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::receivers::{Kind, Receiver};
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::{Catalog, alert_history, alerts, silences};
 use quorate_server_node::member::Member;
 
@@ -91,7 +90,7 @@ impl Service {
         caller: &Caller,
         request: v1::SetSilenceRequest,
     ) -> Result<v1::Silence, ServiceError> {
-        let (admin, user, target) = self.admit_silence(caller, request.target).await?;
+        let (admin, user, target) = self.admit_silence(caller, request.target)?;
         silence::check(&target, request.duration_ms).map_err(from_error)?;
         let scope = scope(&target);
         let silence = v1::Silence {
@@ -109,7 +108,7 @@ impl Service {
         caller: &Caller,
         request: v1::ClearSilenceRequest,
     ) -> Result<v1::Silence, ServiceError> {
-        let (admin, user, target) = self.admit_silence(caller, request.target).await?;
+        let (admin, user, target) = self.admit_silence(caller, request.target)?;
         let signature = audit::signed(request.signature, &user);
         let change = |catalog: Catalog| {
             let cleared = silences::clear(&catalog, &target, &signature).map_err(from_error);
@@ -136,19 +135,15 @@ impl Service {
         Ok((admin.member.catalog(), user, filtered))
     }
 
-    async fn admit_silence(
+    fn admit_silence(
         &self,
         caller: &Caller,
         target: Option<v1::AlertTarget>,
     ) -> Result<(&Admin, User, v1::AlertTarget), ServiceError> {
-        let member = self.admit_anyone(caller)?;
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let target = silence::target(target).map_err(from_error)?;
         user.require_all(&scope(&target), ServiceRight::Operate)
             .map_err(from_error)?;
-        member
-            .require_version(version::SILENCES, "silences")
-            .await?;
         Ok((admin, user, target))
     }
 

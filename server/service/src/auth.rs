@@ -33,7 +33,6 @@ impl Service {
     ) -> Result<(), ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
         quorate_auth::validate(&change).map_err(from_error)?;
-        member.require_auth_version().await?;
         let action = quorate_auth::describe(&change);
         let inherited = super::sso::inherited_role(&member.auth_state(), &change);
         let changing = member.change_auth(identity.actor(), change);

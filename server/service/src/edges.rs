@@ -6,7 +6,6 @@ use futures::future::join_all;
 use quorate_proto::v1::{EdgeList, EdgeNode, ListEdgesRequest};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_diagnosis::ListedEdgeNode;
 use quorate_server_node::edge::EdgeRelay;
 use quorate_server_node::member::Member;
@@ -62,8 +61,7 @@ impl Service {
 pub async fn list_edges(member: &Member, own: &dyn EdgeRelay) -> EdgeList {
     let mut all = own.list();
     let mut others = member.node().status().members;
-    let has_edges = member.options().cluster_version.get() >= version::EDGES;
-    others.retain(|other| has_edges && other.id != member.options().member_id);
+    others.retain(|other| other.id != member.options().member_id);
     let calls = others.iter().map(|other| {
         let request = PeerRequest::Edges(ListEdgesRequest {});
         timeout(REPORT_TIMEOUT, member.peers().call(other.id, request))

@@ -5,11 +5,11 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1::decision::What;
 use quorate_proto::{convert, v1};
 use quorate_server_base::blocking::away;
+use quorate_server_base::probe;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version::INSTALLATION;
 use quorate_server_catalog::catalog;
 use quorate_store::Catalog;
-use quorate_types::{Error, origin};
+use quorate_types::Error;
 use tokio::runtime::Handle;
 
 use super::admin::{Admin, scope_of_change, scope_of_target};
@@ -51,20 +51,14 @@ impl RegistryChange {
         }
     }
 
-    fn check_version(&self, admin: &Admin) -> Result<(), ServiceError> {
-        let version = admin.member.options().cluster_version.get();
-        let is_remote =
-            |target: &v1::OverrideTarget| origin::region_in_id(target.host.as_bytes()).is_some();
+    fn check_probe(&self) -> Result<(), ServiceError> {
         match self {
-            Self::Decision(What::SetOverride(new))
-                if version < INSTALLATION && new.target.as_ref().is_some_and(is_remote) =>
-            {
-                Err(ServiceError::failed_precondition(
-                    "an override of another region's host needs cluster version 6; upgrade all members, and see 'quorate cluster-version'",
+            Self::Decision(What::PutInstance(instance)) if probe::checks::are_in(instance) => {
+                Err(ServiceError::invalid_argument(
+                    "this kind of probe belongs to a Consul registration; register it through Consul's API",
                 ))
             }
-            Self::Decision(what) => quorate_server_base::probe::check_version(what, version),
-            Self::ClearOverride(_) => Ok(()),
+            _ => Ok(()),
         }
     }
 }
@@ -101,7 +95,7 @@ impl Service {
         signature: Option<v1::Signature>,
     ) -> Result<(), ServiceError> {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        change.check_version(admin)?;
+        change.check_probe()?;
         let signature = audit::signed(signature, &user);
         let amendment = |catalog: &Catalog| change.amendment(admin, catalog, &signature);
         admin.amend(&user, change.scope(), amendment).await
@@ -119,7 +113,7 @@ impl Service {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         user.require_all(&change.scope(), Operate)
             .map_err(from_error)?;
-        change.check_version(admin)?;
+        change.check_probe()?;
         let amendment = change.amendment(admin, &catalog, &audit::signed(signature, &user));
         let amendment = amendment.map_err(from_error)?;
         let (service, id, new) = match change {
@@ -132,10 +126,10 @@ impl Service {
             }
             _ => {
                 let changed = catalog::changed_overrides(&catalog, &amendment);
-                let (registry, may_ask) = (admin.registry.clone(), admin.may_inspect());
+                let registry = admin.registry.clone();
                 // A host or a zone is looked for among all instances.
                 return away(move || {
-                    let preview = registry.preview_overrides(changed, may_ask);
+                    let preview = registry.preview_overrides(changed);
                     Handle::current().block_on(preview).map_err(from_error)
                 })
                 .await;

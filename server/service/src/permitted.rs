@@ -18,9 +18,9 @@ use quorate_proto::{convert, v1};
 use quorate_registry::{
     Consumer, Feed, Holder, PolicyGaps, Requester, ServicePolicy, ServiceWatch,
 };
+use quorate_server_base::address;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, to_error};
-use quorate_server_base::{address, version};
 use quorate_server_catalog::holder::Owner;
 use quorate_server_catalog::{catalog, gateways};
 use quorate_server_node::auth::{Auth, Identity};
@@ -391,10 +391,7 @@ impl Permitted {
 
     /// The edge node that has forwarded a request, if it is its host's agent.
     pub fn agent_of(&self, caller: &Caller) -> Result<Option<v1::HostAgent>, Error> {
-        let Some(edge) = caller
-            .edge
-            .filter(|_| self.cluster_version() >= version::INSTALLATION)
-        else {
+        let Some(edge) = caller.edge else {
             return Ok(None);
         };
         let agent = self

@@ -9,7 +9,6 @@ use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::quota_terms::{Resource, Subject};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 use quorate_server_catalog::Catalog;
 use quorate_server_catalog::quotas::{self, Coverage};
 use quorate_server_node::member::Member;
@@ -95,7 +94,6 @@ impl Service {
     ) -> Result<(Catalog, v1::Quota), ServiceError> {
         let member = self.admit_root(caller).await?.0.clone();
         let (admin, user) = self.admit_operator(caller)?;
-        member.require_version(version::QUOTAS, "quotas").await?;
         let signature = audit::signed(signature, &user);
         let amend = |catalog: Catalog| {
             let changed = change(&catalog, &signature).map_err(ServiceError::from);

@@ -6,7 +6,6 @@ use quorate_proto::v1::{self, Rollout, RolloutAction};
 use quorate_rollout::{Outcome, Side};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::{catalog, policies, rollouts};
 
 use quorate_store::Catalog;
@@ -34,10 +33,6 @@ impl Service {
     ) -> Result<Rollout, ServiceError> {
         let (admin, user, service) =
             self.admit_rollout(caller, request.service.as_ref(), ServiceRight::Operate)?;
-        admin
-            .member
-            .require_version(version::POLICIES, "rollouts")
-            .await?;
         let action = request.action();
         let signature = audit::signed(request.signature, &user);
         catalog::check_signature(&signature).map_err(from_error)?;

@@ -41,7 +41,6 @@ impl Service {
     ) -> Result<Session, ServiceError> {
         let (member, oidc) = (self.admit_anyone(caller)?, self.oidc()?);
         let person = Box::pin(oidc.finish(caller.login_source, grant)).await?;
-        member.require_sso_version().await?;
         for _ in 0..MAX_ATTEMPTS {
             member.catch_up().await;
             let state = self.auth().current_state().map_err(denied)?;

@@ -17,7 +17,7 @@ use crate::cluster::eventually;
 pub const ROOT_PASSWORD: &str = "root-password";
 
 impl Credentials {
-    /// Creates the user `root` and enables authentication, as soon as the cluster version allows it.
+    /// Creates the user `root` and enables authentication.
     ///
     /// # Errors
     /// When that does not succeed in time.

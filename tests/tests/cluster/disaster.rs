@@ -22,10 +22,6 @@ fn falsify(store: &Path) -> Result<()> {
     let txn = db.begin_write()?;
     {
         let mut rows = txn.open_table(table("rev_block"))?;
-        if rows.last()?.is_none() {
-            // The row is older than the cluster version that packs rows.
-            rows = txn.open_table(table("rev"))?;
-        }
         let (key, mut row) = {
             let (key, row) = rows.last()?.context("no rows")?;
             (*key.value(), row.value().to_vec())

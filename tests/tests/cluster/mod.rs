@@ -4,6 +4,7 @@
 mod backup_endpoints;
 #[path = "../../../core/client/tests/failures/balancer.rs"]
 mod balancer;
+mod bounded_writes;
 mod disaster;
 mod discovery;
 mod failover;
@@ -17,7 +18,6 @@ mod members;
 mod operators;
 mod recovery;
 mod registry;
-mod versions;
 mod views;
 
 use anyhow::{Context, Result, ensure};

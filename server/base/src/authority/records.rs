@@ -6,7 +6,7 @@
 //! | `authority/switched`, `authority/dropped` | the time of the last switch, and of the one whose old CA is dropped |
 //! | `authority/successions` | each former CA's signature of the next, for edge nodes' join tokens |
 //! | `cluster/token/ID` | a join token's hash; a saved snapshot omits it |
-//! | `edge-token/ID` | the same for edge nodes, from cluster version 6 on; a snapshot has it |
+//! | `edge-token/ID` | the same for edge nodes; a snapshot has it |
 //! | `certificate/SERIAL`, `revoked/SERIAL` | a client certificate, until it expires |
 //! | `revoked/TOKEN_ID` | all certificates that edge nodes got with a join token, until that would have expired |
 //! | `revoked/root` | the time up to which all of root's certificates are revoked |
@@ -19,7 +19,7 @@ use quorate_auth::{EDGE_ROLE, ROOT};
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{CaSuccession, CaSuccessions, IssuedCertificate, JoinToken, RotationStep};
 use quorate_store::Catalog;
-use quorate_store::kinds::{CLUSTER_VERSION, HANDOVER};
+use quorate_store::kinds::HANDOVER;
 use quorate_types::{Error, ErrorCode};
 use subtle::ConstantTimeEq as _;
 
@@ -61,7 +61,6 @@ pub fn set_authority(catalog: &Catalog, new: Authority) -> Amendment {
     let (of_edges, of_members): (Vec<_>, Vec<_>) =
         stored_tokens(catalog).partition(|(_, token)| is_for_edges(token));
     let mut put = Vec::new();
-    // Such tokens exist only from cluster version 5 on.
     let is_pinned = !of_edges.is_empty()
         || catalog.usage(crate::links::EXPORTS).0 > 0
         || catalog.get(HANDOVER).is_some();
@@ -137,7 +136,7 @@ pub fn add_token(catalog: &Catalog, token: &JoinToken, now: Duration) -> Result<
     let expired = stored_tokens(catalog);
     let expired = expired.filter(|(_, old)| is_past(old.expires, now));
     let expired = expired.map(|(name, _)| name.to_owned()).collect();
-    let new = token_document(catalog, token);
+    let new = token_document(token);
     Ok(amendment(catalog, vec![new], expired))
 }
 
@@ -193,7 +192,7 @@ pub fn extend_token(
         ));
     }
     token.expires = token.expires.max(expires);
-    let put = vec![token_document(catalog, &token)];
+    let put = vec![token_document(&token)];
     Ok((amendment(catalog, put, token_names(id).into()), token))
 }
 
@@ -215,7 +214,7 @@ pub fn merge_tokens(
         let is_newer = token(catalog, &new.id).is_none_or(|old| old.expires < new.expires);
         if is_newer && catalog.get(&name(&new.id)).is_none() {
             change.delete.extend(token_names(&new.id));
-            change.put.push(token_document(catalog, new));
+            change.put.push(token_document(new));
         }
     }
     change
@@ -224,7 +223,7 @@ pub fn merge_tokens(
 /// Moves the edge nodes' tokens of cluster version 5 to the documents that a snapshot has; `None` if there are none.
 pub fn upgrade_tokens(catalog: &Catalog) -> Option<Amendment> {
     let moves = decoded::<JoinToken>(catalog, TOKENS)
-        .map(|(name, token)| (token_document(catalog, &token), name.to_owned()));
+        .map(|(name, token)| (token_document(&token), name.to_owned()));
     let (put, delete): (Vec<_>, _) = moves.filter(|(new, old)| new.name != *old).unzip();
     (!put.is_empty()).then(|| amendment(catalog, put, delete))
 }
@@ -237,10 +236,12 @@ fn token_names(id: &str) -> [String; 2] {
     [TOKENS, EDGE_TOKENS].map(|directory| format!("{directory}{id}"))
 }
 
-fn token_document(catalog: &Catalog, token: &JoinToken) -> Document {
-    let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default());
-    let is_portable = is_for_edges(token) && version.unwrap_or(0) >= crate::version::INSTALLATION;
-    let directory = if is_portable { EDGE_TOKENS } else { TOKENS };
+fn token_document(token: &JoinToken) -> Document {
+    let directory = if is_for_edges(token) {
+        EDGE_TOKENS
+    } else {
+        TOKENS
+    };
     document(format!("{directory}{}", token.id), token)
 }
 

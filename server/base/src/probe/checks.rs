@@ -37,7 +37,7 @@ pub(super) fn check(all: &CheckProbes) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether an instance needs [`CONSUL_CHECKS`](crate::version::CONSUL_CHECKS).
+/// Whether an instance has the probes that only Consul's API defines.
 pub fn are_in(instance: &PersistentInstance) -> bool {
     let probe = instance.probe.as_ref();
     probe.is_some_and(|probe| matches!(probe.kind, Some(Kind::Checks(_))))

@@ -1,13 +1,10 @@
 //! The TLS settings of a probe.
 
 use quorate_proto::v1::TlsProbe;
-use quorate_proto::v1::decision::What;
-use quorate_proto::v1::probe::Kind;
 use quorate_tls::Connector;
 use quorate_types::{Error, ErrorCode};
 
-use crate::service_error::ServiceError;
-use crate::{address, version};
+use crate::address;
 
 /// Maximum size of a probe's CA certificates. The definitions of all persistent instances share one size limit.
 const MAX_CA_BYTES: usize = 16 << 10;
@@ -28,28 +25,6 @@ pub(super) fn check(settings: &TlsProbe) -> Result<(), Error> {
         ErrorCode::InvalidArgument,
         format!("the probe {why}"),
     ))
-}
-
-/// Rejects a TLS probe while a member may run a release that would take it for a TCP probe, and the probes that only
-/// Consul's API defines.
-pub fn check_version(change: &What, cluster_version: u32) -> Result<(), ServiceError> {
-    if matches!(change, What::PutInstance(instance) if super::checks::are_in(instance)) {
-        return Err(ServiceError::invalid_argument(
-            "this kind of probe belongs to a Consul registration; register it through Consul's API",
-        ));
-    }
-    if let What::PutInstance(instance) = change
-        && let Some(Kind::Tls(_)) = instance
-            .probe
-            .as_ref()
-            .and_then(|probe| probe.kind.as_ref())
-        && cluster_version < version::AUTH
-    {
-        return Err(ServiceError::failed_precondition(
-            "a probe over TLS needs cluster version 3; upgrade all members, and see 'quorate cluster-version'",
-        ));
-    }
-    Ok(())
 }
 
 /// The prober's `own` connector, changed as the probe of `address` says.

@@ -295,7 +295,7 @@ impl Change<'_> {
             approval: None,
             base: current,
             restores: wanted,
-            is_unpushed: self.request.tracks_pushes(),
+            is_unpushed: true,
             ..old
         };
         check(catalog, (key, Some(&copy)), self.request).map_err(|error| match error.code() {

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 
 use quorate_auth::ServiceRight;
-use quorate_documents::foreign::needs_libyaml;
 use quorate_documents::state::candidate;
 use quorate_documents::{Problem, Schema, Stack, format_name, secrets};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, ConfigFormat, ConfigRules, ConfigVersion};
-use quorate_server_base::version::{DOCUMENT_SYNTAXES, RELEASE_GROUPS};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -36,7 +34,6 @@ pub(super) fn check(
 ) -> Result<Vec<String>, Error> {
     let ((key, version), mut warnings) = (changed, Vec::new());
     if let Some(version) = version {
-        check_syntax_is_known(key, version, request)?;
         open_secrets(key, version, request.keys)?;
         warnings = check_merged(catalog, key, version, changed, request)?;
     }
@@ -69,29 +66,6 @@ pub(super) fn check(
     Ok(warnings)
 }
 
-/// Each member parses the stored text itself, so the oldest one must be able to.
-fn check_syntax_is_known(
-    key: &ServiceKey,
-    version: &ConfigVersion,
-    request: &Request<'_>,
-) -> Result<(), Error> {
-    let Some(body) =
-        (version.body.as_ref()).filter(|_| request.cluster_version < DOCUMENT_SYNTAXES)
-    else {
-        return Ok(());
-    };
-    let indent = "indent closing brackets and continued lines further than their key";
-    let (subject, meanwhile) = match version.format() {
-        ConfigFormat::Env => ("the format env", "use --format text"),
-        ConfigFormat::Yaml if needs_libyaml(&body.content) => ("YAML beyond YAML 1.2", indent),
-        _ if Schema::needs_libyaml(&body.schema) => ("a schema beyond YAML 1.2", indent),
-        _ => return Ok(()),
-    };
-    Err(invalid(format!(
-        "{key}: {subject} needs cluster version {DOCUMENT_SYNTAXES}, see 'quorate cluster-version'; until then, {meanwhile}"
-    )))
-}
-
 pub(super) fn schema_of(
     key: &ServiceKey,
     version: &ConfigVersion,
@@ -112,14 +86,7 @@ fn check_merged(
     let schema = schema_of(key, version)?;
     if version.rules() == ConfigRules::Legacy && schema.as_ref().is_some_and(Schema::is_recursive) {
         return Err(invalid(format!(
-            "the schema of {key} is recursive, which needs cluster version 6; see 'quorate cluster-version'"
-        )));
-    }
-    // Older members apply the schema when a program reads, and then judge the placeholders.
-    let is_upgraded = request.cluster_version >= RELEASE_GROUPS;
-    if !is_upgraded && schema.as_ref().is_some_and(Schema::has_large_pattern) {
-        return Err(invalid(format!(
-            "the schema of {key} has a large pattern, which needs cluster version {RELEASE_GROUPS}; see 'quorate cluster-version'"
+            "the schema of {key} is recursive, and cannot check a version of release 0.2.0; publish that content again"
         )));
     }
     let (mut checked, mut warnings) = (None, Vec::new());
@@ -143,7 +110,7 @@ fn check_merged(
         }
         layers.push((key.clone(), version.clone()));
         check_parents(&layers)?;
-        let (secrets, unchecked) = match is_upgraded && schema.is_some() {
+        let (secrets, unchecked) = match schema.is_some() {
             true => judged_secrets(&layers, changed, request),
             false => Default::default(),
         };

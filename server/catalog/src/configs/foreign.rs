@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use quorate_documents::foreign::{DATA_KEY, TYPE, is_only_text, is_valid, mistake, needs_libyaml};
+use quorate_documents::foreign::{DATA_KEY, TYPE, is_valid, mistake};
 use quorate_documents::{format_name, format_of_file};
-use quorate_proto::v1::ConfigFormat::{Text, Unspecified, Yaml};
+use quorate_proto::v1::ConfigFormat::{Text, Unspecified};
 use quorate_proto::v1::{
-    ConfigBody, ConfigDocument, ConfigFormat, ConfigPublication, ConfigVersion,
+    ConfigBody, ConfigDocument, ConfigFormat, ConfigPublication, ConfigRules, ConfigVersion,
 };
-use quorate_server_base::version::{DOCUMENT_SYNTAXES, PROTOCOL_EXTENSIONS};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
-use super::{Request, invalid, rules, store};
+use super::{invalid, store};
 
 const MAX_ATTRIBUTES: usize = 32;
 const MAX_ATTRIBUTE_BYTES: usize = 128 << 10;
@@ -24,7 +23,6 @@ pub(super) struct Edit<'a> {
     /// The body of `old`.
     pub(super) body: &'a ConfigBody,
     pub(super) given: &'a ConfigPublication,
-    pub(super) request: &'a Request<'a>,
 }
 
 impl Edit<'_> {
@@ -51,7 +49,7 @@ impl Edit<'_> {
         let (stated, lapsed) = (known(self.given.format()), self.body.lapsed_format());
         let own = known(lapsed).or(known(self.old.format()));
         let implied = own.or(format_of_file(self.key.name()));
-        let (content, rules) = (self.content(), rules(self.request.cluster_version));
+        let content = self.content();
         if self.given.foreign.is_none() {
             let stays = lapsed != Unspecified
                 && content == self.body.content
@@ -64,22 +62,14 @@ impl Edit<'_> {
         let mut candidates = stated
             .into_iter()
             .chain(implied.filter(|one| Some(*one) != stated));
-        let is_too_new = |format| {
-            self.request.cluster_version < DOCUMENT_SYNTAXES
-                && format == Yaml
-                && needs_libyaml(content)
-        };
-        let valid =
-            candidates.find(|format| is_valid(*format, content, rules) && !is_too_new(*format));
+        let valid = candidates.find(|format| is_valid(*format, content, ConfigRules::Sections));
         if valid.is_some() || !self.is_unchecked() {
             return (valid.or(stated).or(implied), Unspecified);
         }
-        match own.filter(|own| *own != Text) {
-            Some(own) if self.request.cluster_version >= PROTOCOL_EXTENSIONS => (Some(Text), own),
-            // An older member would take the values from their readers.
-            Some(own) if own != Yaml || !is_only_text(content, rules) => (Some(own), Unspecified),
-            _ => (Some(Text), Unspecified),
-        }
+        (
+            Some(Text),
+            own.filter(|own| *own != Text).unwrap_or(Unspecified),
+        )
     }
 
     pub(super) fn attributes(
@@ -100,13 +90,6 @@ impl Edit<'_> {
                 .flat_map(|one| one.attributes.clone()),
         );
         all.retain(|_, value| !value.is_empty());
-        if self.request.cluster_version < PROTOCOL_EXTENSIONS {
-            // No client could read the content without its key.
-            if all.contains_key(DATA_KEY) {
-                require_version(self.request, "an encrypted content")?;
-            }
-            all.clear();
-        }
         let bytes: usize = all
             .iter()
             .map(|(name, value)| name.len() + value.len())
@@ -119,15 +102,6 @@ impl Edit<'_> {
         }
         Ok(all)
     }
-}
-
-pub(super) fn require_version(request: &Request<'_>, feature: &str) -> Result<(), Error> {
-    if request.cluster_version >= PROTOCOL_EXTENSIONS {
-        return Ok(());
-    }
-    Err(super::rejected(format!(
-        "{feature} needs cluster version {PROTOCOL_EXTENSIONS}; see 'quorate cluster-version'"
-    )))
 }
 
 /// Replaces a version whose format has lapsed by the document's last valid one, and returns a description of the mistake.
@@ -147,10 +121,7 @@ pub(super) fn fall_back(
         "version {} of {key} came from Nacos, and is not valid {}{}; publish a correction",
         version.number,
         format_name(body.lapsed_format()),
-        why.map_or_else(
-            || format!(" before cluster version {DOCUMENT_SYNTAXES}"),
-            |why| format!(": {why}")
-        ),
+        why.map(|why| format!(": {why}")).unwrap_or_default(),
     );
     // The reader's rights and parents were chosen for a version without either.
     *version = last_valid(catalog, key, &store::existing(catalog, key)?)

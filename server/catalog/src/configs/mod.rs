@@ -28,9 +28,8 @@ mod tests;
 use std::collections::HashMap;
 
 use quorate_auth::ServiceRight;
-use quorate_proto::v1::{ConfigListenerState, ConfigRules, Signature};
+use quorate_proto::v1::{ConfigListenerState, Signature};
 use quorate_server_base::secret_keys::SecretKeys;
-use quorate_server_base::version::{RELEASE_GROUPS, SECTIONS};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 pub use self::change::change;
@@ -53,26 +52,13 @@ pub struct Request<'a> {
     pub keys: &'a SecretKeys,
     /// The listeners of each document for which the change can begin a step of a release.
     pub listeners: &'a HashMap<ServiceKey, Vec<ConfigListenerState>>,
-    pub cluster_version: u32,
     /// Skips the checks of the documents that inherit the changed ones.
     pub force: bool,
 }
 
 impl Request<'_> {
-    fn tracks_pushes(&self) -> bool {
-        self.cluster_version >= RELEASE_GROUPS
-    }
-
     fn listeners_of(&self, key: &ServiceKey) -> &[ConfigListenerState] {
         self.listeners.get(key).map_or(&[], Vec::as_slice)
-    }
-}
-
-/// The rules for a version that is published at this cluster version.
-pub fn rules(cluster_version: u32) -> ConfigRules {
-    match cluster_version >= SECTIONS {
-        true => ConfigRules::Sections,
-        false => ConfigRules::Legacy,
     }
 }
 

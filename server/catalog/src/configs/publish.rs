@@ -10,7 +10,8 @@ use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ConfigBody, ConfigChange, ConfigChanges, ConfigDocument, ConfigDrift, ConfigFormat,
-    ConfigGroup, ConfigPublication, ConfigVersion, ConfigVersionState, PublishConfigRequest,
+    ConfigGroup, ConfigPublication, ConfigRules, ConfigVersion, ConfigVersionState,
+    PublishConfigRequest,
 };
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -20,7 +21,7 @@ use super::foreign::Edit;
 use super::resolve::{context, unreadable};
 use super::review::{diff, drift, was_taken_back};
 use super::store::{self, Editor, without_body};
-use super::{Request, gray, group, invalid, push, rejected, release, restore, rules};
+use super::{Request, gray, group, invalid, push, rejected, release, restore};
 use crate::catalog::audited;
 
 /// Maximum number of documents in one publication.
@@ -378,7 +379,6 @@ pub(super) fn next_version(
         old,
         body: &body,
         given: publication,
-        request,
     };
     let (format, lapsed_format) = edit.formats();
     let format = format
@@ -424,11 +424,11 @@ pub(super) fn next_version(
     let located = |problem| invalid(format!("{key}: {problem}"));
     let mut version = ConfigVersion {
         format: format.into(),
-        rules: rules(request.cluster_version).into(),
+        rules: ConfigRules::Sections.into(),
         inherits,
         signature: Some(request.signature.clone()),
         size: content.len() as u32,
-        is_unpushed: request.tracks_pushes() && !is_file && (is_edit || old.is_unpushed),
+        is_unpushed: !is_file && (is_edit || old.is_unpushed),
         body: Some(ConfigBody {
             content,
             schema,

@@ -12,7 +12,6 @@ use quorate_proto::v1::{
     self, ChangeConfigRequest, ConfigAction, ConfigDocument, ConfigPlan, ConfigPublication,
     ConfigVersion, PublishConfigRequest, Signature,
 };
-use quorate_server_base::version::RELEASE_GROUPS;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -22,7 +21,7 @@ use super::group::{self, group_of};
 use super::store::{self, Editor};
 use super::{MAX_DOCUMENTS, Request, invalid, rejected};
 
-/// `None` unless the request is a push that the cluster tracks.
+/// `None` unless the request is a push.
 pub(super) fn id(
     catalog: &Catalog,
     given: &PublishConfigRequest,
@@ -30,7 +29,7 @@ pub(super) fn id(
 ) -> Option<u64> {
     // With the time, because a restored cluster or a standby counts the catalog's versions anew.
     let id = xxh3_64_with_seed(&catalog.version().to_le_bytes(), request.signature.at_ms);
-    (given.is_directory && request.tracks_pushes()).then_some(id.max(1))
+    given.is_directory.then_some(id.max(1))
 }
 
 /// Whether a file comes after the push that its document is in release with. One that was pulled without that version
@@ -161,11 +160,13 @@ pub(super) fn prune(
     let (mut pruned, mut waits) = (Vec::new(), false);
     for deletion in &given.deletions {
         let key = convert::service_key(deletion.document.as_ref())?;
-        let id = id.filter(|_| !given.draft && !files.contains(&key)).ok_or_else(|| {
-            rejected(format!(
-                "deleting {key} needs cluster version {RELEASE_GROUPS}, and a push that is no draft and lacks its file"
-            ))
-        })?;
+        let id = id
+            .filter(|_| !given.draft && !files.contains(&key))
+            .ok_or_else(|| {
+                rejected(format!(
+                    "deleting {key} needs a push that is no draft and lacks its file"
+                ))
+            })?;
         let alone = ChangeConfigRequest {
             action: ConfigAction::Delete.into(),
             version: deletion.if_version,

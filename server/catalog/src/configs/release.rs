@@ -7,7 +7,6 @@ use quorate_proto::v1::{
     Rollout, RolloutAction, RolloutState,
 };
 use quorate_rollout::releases;
-use quorate_server_base::version::SECTIONS;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
@@ -37,14 +36,7 @@ pub(super) fn start(
         present().filter(|one| one.is_targeted).count(),
     );
     let first = has_target.then(|| ((100 * targeted + all / 2) / all.max(1)) as u32);
-    let is_judged = request.cluster_version >= SECTIONS;
-    let mut rollout = releases::start(
-        key,
-        version.number,
-        (plan, first),
-        is_judged,
-        request.signature,
-    )?;
+    let mut rollout = releases::start(key, version.number, (plan, first), request.signature)?;
     if !quorate_rollout::is_active(&rollout) {
         make_current(document, version);
         return Ok(());
@@ -89,14 +81,7 @@ pub(super) fn follows(key: &ServiceKey, document: &ConfigDocument, plan: &Config
         );
         let own = rollout.plan.as_ref()?;
         let first = own.steps.first().copied().filter(|_| target.is_given());
-        let wanted = releases::start(
-            key,
-            0,
-            (plan, first),
-            own.judges_last_step,
-            &Default::default(),
-        )
-        .ok()?;
+        let wanted = releases::start(key, 0, (plan, first), &Default::default()).ok()?;
         Some(
             wanted.plan.as_ref() == Some(own)
                 && Target::new(release.target.as_ref()).ok()? == target,

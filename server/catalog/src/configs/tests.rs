@@ -22,7 +22,6 @@ fn put(catalog: &mut Catalog, user: &str, name: &str, content: String) -> Result
         is_root: false,
         keys: &SecretKeys::default(),
         listeners: &HashMap::new(),
-        cluster_version: quorate_server_base::version::SUPPORTED,
         force: false,
     };
     assert!(catalog.amend(publish(catalog, &given, &request)?.0.unwrap()));

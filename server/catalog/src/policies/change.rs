@@ -6,7 +6,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use quorate_policy::Scope;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, PolicyChangeKind as Kind, PolicyRevision};
-use quorate_server_base::version::RELEASE_GROUPS;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use serde_json::Value;
@@ -47,7 +46,6 @@ pub fn plan(
     catalog: &Catalog,
     edits: &[Edit],
     options: &v1::PolicyChangeOptions,
-    cluster_version: u32,
 ) -> Result<Plan, Error> {
     let signature = options.signature.clone().unwrap_or_default();
     let (revision, changed_at_ms) = next_version(catalog);
@@ -124,8 +122,7 @@ pub fn plan(
     }
     let mut amendment = None;
     if !after.changed.is_empty() {
-        let notes_splits = cluster_version >= RELEASE_GROUPS;
-        let mut written = store::write(catalog, &after.changed, notes_splits)?;
+        let mut written = store::write(catalog, &after.changed)?;
         written.put.extend(ended_rollouts);
         let audited = catalog::audited(catalog, written, action, &signature)?;
         if !options.dry_run {
@@ -154,7 +151,7 @@ pub fn set_split(
     let mut record = store::current(catalog, &scope).unwrap_or_else(|| absent(&scope));
     record.split = split;
     (record.split_revision, record.changed_at_ms) = next_version(catalog);
-    store::write(catalog, &[(scope, record)].into(), false)
+    store::write(catalog, &[(scope, record)].into())
 }
 
 /// The differences between two canonical documents; an empty text is no document.

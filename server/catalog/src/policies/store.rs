@@ -158,7 +158,7 @@ pub(super) fn version(record: &PolicyRevision) -> (u64, u64) {
     )
 }
 
-/// Makes these the current revisions, and moves those that they replace to the history. With `notes_splits`, the history
+/// Makes these the current revisions, and moves those that they replace to the history. The history
 /// also keeps the splits that this drops.
 ///
 /// # Errors
@@ -166,7 +166,6 @@ pub(super) fn version(record: &PolicyRevision) -> (u64, u64) {
 pub(super) fn write(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
-    notes_splits: bool,
 ) -> Result<Amendment, Error> {
     let mut amendment = Amendment {
         version: catalog.version(),
@@ -189,10 +188,8 @@ pub(super) fn write(
         let room = MAX_HISTORY_PER_POLICY - usize::from(old.is_some());
         if let Some(mut old) = old {
             (old.split, old.split_revision) = (None, 0);
-            if notes_splits {
-                old.dropped_splits
+                            old.dropped_splits
                     .extend(dropped_splits(catalog, records, scope));
-            }
             amendment
                 .put
                 .push(document(history_name(old.revision, &id), &old));

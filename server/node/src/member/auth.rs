@@ -2,22 +2,16 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use quorate_auth::{Actor, AuthError, AuthState, Change, External};
+use quorate_auth::{Actor, AuthError, AuthState, Change};
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Amendment, Attributed, AuthChange, Command};
 use quorate_proto::v1::change_answer::Outcome;
 use quorate_proto::v1::{ChangeAnswer, ServiceScope};
 use quorate_raft::{PeerAnswer, PeerRequest, Reply};
-use quorate_server_base::service_error::{ServiceError, from_code, from_error, no_leader};
-use quorate_server_base::version;
-use quorate_types::ErrorCode;
+use quorate_server_base::service_error::{ServiceError, from_error, no_leader};
 
-use super::{Member, mismatch, versions};
-
-/// How often a change looks whether the cluster version has risen.
-const VERSION_POLL: Duration = Duration::from_millis(10);
+use super::{Member, mismatch};
 
 impl Member {
     /// The users and roles as they are applied here.
@@ -37,10 +31,6 @@ impl Member {
     /// Changes users, roles or rights.
     pub async fn change_auth(&self, by: Actor<'_>, change: Change) -> Result<(), ServiceError> {
         quorate_auth::validate(&change).map_err(from_error)?;
-        self.require_auth_version().await?;
-        if External::set_by(&change).is_some() {
-            self.require_sso_version().await?;
-        }
         let change = Some(change);
         self.propose(by, Vec::new(), Op::Auth(AuthChange { change }))
             .await
@@ -94,44 +84,8 @@ impl Member {
         }
     }
 
-    /// Fails unless every member enforces users and roles.
-    pub async fn require_auth_version(&self) -> Result<(), ServiceError> {
-        self.require_version(version::AUTH, "users and roles").await
-    }
-
-    /// Fails unless every member gives people the roles of their groups.
-    pub async fn require_sso_version(&self) -> Result<(), ServiceError> {
-        self.require_version(
-            version::SINGLE_SIGN_ON,
-            "single sign-on and service accounts",
-        )
-        .await
-    }
-
-    /// Fails unless the cluster has the version that `features`, a plural, need. A new cluster needs a moment to record that.
-    pub async fn require_version(&self, needed: u32, features: &str) -> Result<(), ServiceError> {
-        let current = || self.options().cluster_version.get();
-        if current() >= needed {
-            return Ok(());
-        }
-        self.require_quorum().await?;
-        let mut obstacles = versions::obstacles(&self.member_versions().await, needed);
-        if obstacles.is_empty() {
-            let deadline = tokio::time::Instant::now() + self.options().timing.answer;
-            while current() < needed && tokio::time::Instant::now() < deadline {
-                tokio::time::sleep(VERSION_POLL).await;
-            }
-            obstacles = "the leader has not raised it yet".to_owned();
-        }
-        if current() >= needed {
-            return Ok(());
-        }
-        let why = format!(
-            "{features} need cluster version {needed}, but the cluster is at {}: {obstacles}; run every member with \
-             this release and without --max-cluster-version, then try again",
-            current()
-        );
-        Err(from_code(ErrorCode::FailedPrecondition, &why))
+    pub async fn require_version(&self, _: u32, _: &str) -> Result<(), ServiceError> {
+        Ok(())
     }
 
     /// Adds the sender to a command, unless no check can need it. A command without a sender is rejected if
@@ -149,11 +103,7 @@ impl Member {
                 generation,
                 serial,
             } if is_enabled() && !name.is_empty() => (name, generation, serial),
-            Actor::Server
-                if self.options().cluster_version.get() >= version::AUTH || is_enabled() =>
-            {
-                ("", 0, &[][..])
-            }
+            Actor::Server => ("", 0, &[][..]),
             _ => return command,
         };
         let attributed = Attributed {

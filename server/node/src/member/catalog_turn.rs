@@ -14,7 +14,6 @@ use quorate_proto::log::{Amendment, ConsulOutcome, ConsulTxn, Document};
 use quorate_proto::v1::ServiceScope;
 use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_base::turns::{Place, Turns};
-use quorate_server_base::version;
 use quorate_server_catalog::holder::Holder;
 use quorate_store::Catalog;
 use quorate_types::ErrorCode;
@@ -112,10 +111,8 @@ impl CatalogTurn<'_> {
             let why = "the change kept conflicting with concurrent changes; try again";
             return Err(from_code(ErrorCode::Unavailable, why));
         }
-        if self.member.options().cluster_version.get() >= version::CATALOG_TURNS {
-            Box::pin(self.take_ticket()).await?;
-            Box::pin(self.await_tickets()).await;
-        }
+        Box::pin(self.take_ticket()).await?;
+        Box::pin(self.await_tickets()).await;
         Ok(())
     }
 

@@ -6,7 +6,6 @@ use quorate_proto::log::consul_write::Change;
 use quorate_proto::log::{ConsulOutcome, ConsulSession, ConsulWrite};
 use quorate_raft::Reply;
 use quorate_server_base::service_error::{ServiceError, from_code};
-use quorate_server_base::version;
 use quorate_share::Usage;
 use quorate_store::consul::session_count;
 use quorate_types::ErrorCode;
@@ -27,7 +26,6 @@ impl Member {
         by: Actor<'_>,
         change: Change,
     ) -> Result<ConsulOutcome, ServiceError> {
-        Box::pin(self.require_version(version::CONSUL_KEYS, "Consul's keys and sessions")).await?;
         let op = Op::Consul(Box::new(ConsulWrite {
             change: Some(change),
         }));

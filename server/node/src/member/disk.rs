@@ -169,14 +169,14 @@ pub(crate) struct Survey {
     pub(crate) members: Vec<MemberStatus>,
 }
 
-/// The state and the latency. An earlier release reports only its free space.
+/// The state and the latency.
 fn disk(member: &MemberStatus, margin: bool) -> (DiskState, u64) {
     let report = member.report.as_ref();
     let disk = report.and_then(|report| report.disk.as_ref());
     let (state, latency) = disk.map_or((DiskState::Healthy, 0), |disk| {
         (disk.state(), disk.latency_ms)
     });
-    match report.and_then(|report| report.disk_room_bytes.or(report.disk_free_bytes)) {
+    match report.and_then(|report| report.disk_room_bytes) {
         Some(free) if is_full(free, margin) => (state.max(DiskState::Full), latency),
         _ => (state, latency),
     }

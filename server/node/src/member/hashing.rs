@@ -9,8 +9,6 @@ use quorate_store::HashKv;
 use super::Member;
 
 const SLICE_BYTES: usize = 64 << 20;
-/// Below this cluster version, a member may hash from the first revision whatever the request says.
-const SLICES_VERSION: u32 = 6;
 
 impl Member {
     /// Hashes the slice that follows revision `after`, and ends at `last` at the latest.
@@ -19,11 +17,6 @@ impl Member {
         after: i64,
         last: i64,
     ) -> Result<HashKv, ServiceError> {
-        if self.options().cluster_version.get() < SLICES_VERSION {
-            return self
-                .hash_slice(0, self.store().revision(), usize::MAX)
-                .await;
-        }
         self.hash_slice(after, last, SLICE_BYTES).await
     }
 

@@ -85,7 +85,7 @@ impl Member {
         .await
     }
 
-    /// Has the leader record holders. They travel in a renewal of no leases, which an older leader accepts too.
+    /// Has the leader record holders. They travel in a renewal of no leases.
     pub async fn announce_holders(&self, holders: &[LockHolder]) -> Result<(), ServiceError> {
         self.ask_leader(
             || async {
@@ -306,8 +306,6 @@ mod tests {
             cluster_version: quorate_server_base::version::ClusterVersion::new(1),
             max_cluster_version: 1,
             extensions: quorate_server_base::extensions::Extensions::default(),
-            began_new_cluster: true,
-            began_cluster_with: quorate_server_base::version::SUPPORTED,
             protocol_rules: None,
             uses_protocol_rules: false,
             cluster_id: 1,

@@ -122,7 +122,7 @@ impl Member {
             (usage.total, usage.held) = (usage.total + others, usage.held + others);
             limits
                 .leases
-                .check_share("lease", usage, self.is_upgraded())
+                .check_share("lease", usage)
                 .map_err(from_error)?;
         }
         Ok((reservation, others))
@@ -133,9 +133,7 @@ impl Member {
         let limits = &self.options().limits;
         let is_root = self.is_root(by);
         let usage = limits.watches_by_user.lock().usage(user, is_root);
-        limits
-            .watches
-            .check_share("watch", usage, self.is_upgraded())
+        limits.watches.check_share("watch", usage)
     }
 
     pub(super) fn is_root(&self, by: Actor<'_>) -> bool {
@@ -183,7 +181,7 @@ impl Member {
                 ..first.clone()
             });
         if limits.waiters.is_reached(count) {
-            let admitted = limits.waiters.check("waiter", count, self.is_upgraded());
+            let admitted = limits.waiters.check("waiter", count);
             admitted.map_err(from_error)?;
         }
         Ok(Some(reservation))

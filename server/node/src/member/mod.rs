@@ -55,9 +55,9 @@ use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevo
 use quorate_proto::v1::ServiceScope;
 use quorate_raft::{MemberChange, Node, Peers, ProposeError, Reply, Suffrage, Timing};
 use quorate_rollout::Stopwatches;
+use quorate_server_base::service_error;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::ClusterVersion;
-use quorate_server_base::{service_error, version};
 use quorate_store::{Catalog, EtcdError, Store};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -109,10 +109,6 @@ pub struct MemberOptions {
     pub cluster_version: ClusterVersion,
     /// This member does not agree to a higher cluster version.
     pub max_cluster_version: u32,
-    /// Whether this member bootstrapped an empty cluster, with a release that has cluster versions.
-    pub began_new_cluster: bool,
-    /// If so, the newest cluster version of that release, and otherwise 0.
-    pub began_cluster_with: u32,
     /// From `--protocol-rules`.
     pub protocol_rules: Option<quorate_protocol_rules::Rules>,
     /// Whether it listens for an API that those rules apply to.
@@ -188,6 +184,8 @@ struct Inner {
     next_lease_id: AtomicI64,
     /// Whether requests are rejected until the users and roles are known to be current.
     awaits_users: AtomicBool,
+    /// Saves each proposal a look at the catalog: see [`record_floor`](Member::record_floor).
+    has_recorded_floor: AtomicBool,
     /// Only for the report.
     auth: std::sync::OnceLock<crate::auth::Auth>,
     /// Held while it is written to the log how much time leases have left.
@@ -246,6 +244,7 @@ impl Member {
             defragmentation: tokio::sync::Semaphore::new(1),
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             awaits_users: AtomicBool::new(false),
+            has_recorded_floor: AtomicBool::new(false),
             auth: std::sync::OnceLock::new(),
             lease_checkpoints: tokio::sync::Mutex::default(),
             chores: TaskTracker::new(),
@@ -391,6 +390,9 @@ impl Member {
         op: Op,
     ) -> Result<Reply, ServiceError> {
         self.ensure_writable()?;
+        if !self.0.has_recorded_floor.load(Ordering::Relaxed) {
+            Box::pin(self.record_floor()).await?;
+        }
         let _reserved = self.0.quotas.reserve(&self.0.store, by, &op)?;
         let command = Command { op: Some(op) };
         if command.encoded_len() > self.0.options.max_request_bytes {
@@ -420,9 +422,6 @@ impl Member {
 
     /// Attaches the response size limit to a write that can return many keys.
     fn bound_response(&self, op: Op) -> Op {
-        if self.0.options.cluster_version.get() < version::BOUNDED_WRITES {
-            return op;
-        }
         let write = match op {
             Op::DeleteRange(request) if request.prev_kv => Write::DeleteRange(request),
             Op::Txn(request) => Write::Txn(request),

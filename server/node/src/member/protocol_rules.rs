@@ -4,8 +4,7 @@ use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
 use quorate_protocol_rules::Rules;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version::PROTOCOL_EXTENSIONS;
-use quorate_store::kinds::{CLUSTER_VERSION, CURRENT_PROTOCOL_RULES};
+use quorate_store::kinds::CURRENT_PROTOCOL_RULES;
 
 use super::Member;
 
@@ -22,16 +21,7 @@ pub(super) fn marker() -> Document {
 impl Member {
     /// `--protocol-rules`, or else the cluster's default.
     pub fn protocol_rules(&self) -> Rules {
-        let options = self.options();
-        options.protocol_rules.unwrap_or_else(|| {
-            let catalog = self.catalog();
-            // A new cluster stores the marker with its first version.
-            let is_starting = options.began_cluster_with.min(options.max_cluster_version)
-                >= PROTOCOL_EXTENSIONS
-                && catalog.get(CLUSTER_VERSION).is_none();
-            let stored = catalog.get(CURRENT_PROTOCOL_RULES);
-            Rules::from_wire(is_starting || stored.is_some(), stored == Some(EXACT))
-        })
+        self.options().protocol_rules.unwrap_or(Rules::Exact)
     }
 
     /// Whether this member serves Consul's or Nacos's API by a new cluster's default rules, which nobody has chosen.

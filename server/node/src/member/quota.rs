@@ -14,17 +14,6 @@ const COPY_HEADROOM: u64 = 96 << 20;
 /// The least history that is kept on a tight disk, if it fits or nothing would.
 const MIN_DISK_LIMIT: u64 = 16 << 20;
 
-/// Whether the index's memory counts toward the quota alarm, only toward the warning, or not at all.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum IndexCounts {
-    #[default]
-    Alarm,
-    /// The cluster began with a release that did not count the index, and may hold more than the quota with it.
-    Warning,
-    /// The index is not counted, as in etcd, so that data which fits etcd's quota fits this one.
-    Nothing,
-}
-
 /// A member's storage usage, its quota and its free disk space.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Space {
@@ -32,7 +21,8 @@ pub struct Space {
     pub stored: u64,
     /// The memory of the index over them.
     pub index: u64,
-    index_counts: IndexCounts,
+    /// The quota leaves out the index, as in etcd, so that data which fits etcd's quota fits this one.
+    omits_index: bool,
     /// No key is left, and the history is compacted up to the last delete. Its tombstones stay for watchers until a
     /// later revision is compacted, so an alarm that blocked the next write would never end.
     pub(crate) only_tombstones: bool,
@@ -52,36 +42,21 @@ impl Space {
     /// Reads a member's current usage.
     pub fn of(member: &Member) -> Self {
         let (options, store) = (member.options(), member.store());
-        let index_counts = if options.etcd.quota_omits_index {
-            IndexCounts::Nothing
-        } else if member.is_upgraded() {
-            IndexCounts::Warning
-        } else {
-            IndexCounts::Alarm
-        };
         Self {
             stored: store.stored_bytes(),
             index: store.index_bytes(),
-            index_counts,
+            omits_index: options.etcd.quota_omits_index,
             only_tombstones: has_only_tombstones(store),
             quota: options.quota_bytes,
             disk: member.disk_free(),
         }
     }
 
-    /// The usage of the quota that the member reports and warns about.
+    /// The usage of the quota.
     pub fn used(self) -> u64 {
-        match self.index_counts {
-            IndexCounts::Nothing => self.stored,
-            _ => self.stored.saturating_add(self.index),
-        }
-    }
-
-    /// The usage that raises the alarm.
-    pub(crate) fn enforced(self) -> u64 {
-        match self.index_counts {
-            IndexCounts::Warning => self.stored,
-            _ => self.used(),
+        match self.omits_index {
+            true => self.stored,
+            false => self.stored.saturating_add(self.index),
         }
     }
 
@@ -92,7 +67,7 @@ impl Space {
     /// The exhausted resource, if any: the quota or the disk. With `was_short`, the shortage ends only once there is a
     /// margin, so that the alarm does not flap.
     pub(crate) fn shortage(self, was_short: bool) -> Option<Shortage> {
-        let (used, quota) = (self.enforced(), self.quota);
+        let (used, quota) = (self.used(), self.quota);
         let margin = |of: u64| if was_short { of / 16 } else { 0 };
         if quota > 0 && used >= quota - margin(quota) && !self.only_tombstones {
             return Some(Shortage::Quota { used, quota });
@@ -118,7 +93,7 @@ impl Space {
     /// as free pages count as room, and the rest of the history stays.
     pub(crate) fn disk_limit(self) -> Option<u64> {
         let free = self.disk.store?;
-        let file = self.disk.stored + self.disk.reusable + (self.enforced() - self.stored);
+        let file = self.disk.stored + self.disk.reusable + (self.used() - self.stored);
         let useful = free.max(DISK_RESERVE - disk::MAX_REUSABLE);
         let ample = file
             .saturating_add(useful)
@@ -252,23 +227,20 @@ mod tests {
     }
 
     #[test]
-    fn the_index_counts_toward_the_alarm_the_warning_or_nothing() {
-        use IndexCounts::{Alarm, Nothing, Warning};
-        let state = |stored, index, index_counts| {
+    fn the_omits_index_unless_it_is_omitted() {
+        let state = |stored, index, omits_index| {
             let space = Space {
                 index,
-                index_counts,
+                omits_index,
                 ..space(stored, 1600, None)
             };
             (space.is_near_quota(), space.shortage(false).is_some())
         };
-        assert_eq!(state(600, 599, Alarm), (false, false));
-        assert_eq!(state(600, 600, Alarm), (true, false));
-        assert_eq!(state(600, 1000, Alarm), (true, true));
-        assert_eq!(state(1599, 9000, Warning), (true, false));
-        assert_eq!(state(1600, 0, Warning), (true, true));
-        assert_eq!(state(1199, 9000, Nothing), (false, false));
-        assert_eq!(state(1600, 0, Nothing), (true, true));
+        assert_eq!(state(600, 599, false), (false, false));
+        assert_eq!(state(600, 600, false), (true, false));
+        assert_eq!(state(600, 1000, false), (true, true));
+        assert_eq!(state(1199, 9000, true), (false, false));
+        assert_eq!(state(1600, 0, true), (true, true));
         assert!(!space(u64::MAX, 0, None).is_near_quota(), "no limit");
     }
 

@@ -7,14 +7,11 @@ use quorate_proto::log::command::Op;
 use quorate_proto::v1::standby_change::Change;
 use quorate_proto::v1::{StandbyChange, StandbyState, StandbyStatusResponse};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 
 use super::Member;
 
 impl Member {
     pub async fn change_standby(&self, by: Actor<'_>, change: Change) -> Result<(), ServiceError> {
-        self.require_version(version::STANDBY, "standby clusters")
-            .await?;
         let change = Some(change);
         let op = Op::Standby(StandbyChange { change });
         self.propose(by, Vec::new(), op).await.map(drop)

@@ -3,8 +3,8 @@
 use quorate_auth::Actor;
 use quorate_proto::log::command::Op;
 use quorate_raft::Reply;
+use quorate_server_base::service_error;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::{service_error, version};
 use quorate_store::{V2Keys, V2ReadError};
 use quorate_v2::{Outcome, V2Write};
 
@@ -17,9 +17,6 @@ impl Member {
         by: Actor<'_>,
         write: V2Write,
     ) -> Result<Option<Outcome>, ServiceError> {
-        if self.options().cluster_version.get() < version::V2_API {
-            Box::pin(self.require_version(version::V2_API, "v2 writes")).await?;
-        }
         let op = Op::V2(Box::new(write));
         match self.propose(by, Vec::new(), op).await? {
             Reply::V2(reply) => Ok(reply.outcome),

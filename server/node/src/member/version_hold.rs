@@ -1,17 +1,16 @@
 //! Holds of the cluster version: an operator's, and one for each repair in progress.
 //!
-//! While the catalog has a hold, this member allows no higher version. So a leader of an older release, which only stores
-//! these documents, keeps the hold too. It cannot begin one.
+//! While the catalog has a hold, this member allows no higher version.
 
 use quorate_auth::Actor;
 use quorate_proto::log::{self, Amendment, Document};
 use quorate_server_base::address::all_bare;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version;
+use quorate_store::Catalog;
 use quorate_store::kinds::VERSION_HOLDS;
-use quorate_store::{Catalog, EtcdError};
 
-use super::{Member, versions};
+use super::Member;
 
 /// The name of the operator's hold, which is empty. A repair's has the lost member's ID, and its peer URLs as lines.
 const OPERATOR: &str = "operator";
@@ -58,21 +57,15 @@ impl Member {
 
     /// Holds the version until a member replaces the `lost` one, whose release or flags may be all that holds it now.
     pub(crate) async fn hold_version_for(&self, lost: &log::Member) -> Result<(), ServiceError> {
-        if versions::has_record_of(&self.catalog(), version::SUPPORTED) {
+        if self.options().cluster_version.get() >= version::SUPPORTED {
             return Ok(());
         }
         let hold = Document {
             name: of_repair(lost.id),
             content: lost.peer_urls.join("\n").into_bytes(),
         };
-        match self
-            .change_holds(Actor::Server, Some(hold), |_| Vec::new())
+        self.change_holds(Actor::Server, Some(hold), |_| Vec::new())
             .await
-        {
-            // The repair matters more than a hold that the leader's release does not have.
-            Err(error) if error.is(EtcdError::UnlistedDocument) => Ok(()),
-            held => held,
-        }
     }
 
     /// Call it before querying the members, so that the query includes the successors.

@@ -1,44 +1,38 @@
 //! The cluster version in the catalog, and the versions that the members support.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
 use prost::Message as _;
 use quorate_auth::Actor;
-use quorate_proto::log::{Amendment, Document};
-use quorate_proto::v1::{Done, MemberVersion, RefusalReason, VersionSupport};
+use quorate_proto::log::command::Op;
+use quorate_proto::log::{Amendment, Command, Document};
+use quorate_proto::v1::{Done, MemberVersion, VersionSupport};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version;
 use quorate_store::Catalog;
-use quorate_store::kinds::CLUSTER_VERSION as VERSION;
+use quorate_store::kinds::CLUSTER_VERSION;
 
-use super::{Member, version_hold};
+use super::{Member, propose_error, version_hold};
 
-/// Present if the data has been subject to the limits of version 2 from its start. A backup keeps it.
-const NEVER_UPGRADED: &str = "never-upgraded";
-/// Present if the cluster was created by a release that compacts near the quota by default. A backup keeps it.
-const COMPACTS_NEAR_QUOTA: &str = "compacts-near-quota";
-/// The same for automatic defragmentation.
-const AUTO_DEFRAG: &str = "auto-defrag";
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The cluster version that a catalog records.
+/// The cluster version that a catalog records; 0 in a new or restored cluster.
 pub(crate) fn recorded(catalog: &Catalog) -> u32 {
-    // A restored cluster has no record, but its standby state, users and roles must be enforced from the start.
-    let unrecorded = if catalog.is_standby() {
-        version::STANDBY
-    } else if catalog.auth().is_configured() {
-        version::AUTH
-    } else {
-        version::FIRST
-    };
-    catalog.cluster_version().unwrap_or(unrecorded)
+    catalog.cluster_version().unwrap_or(0)
 }
 
-/// Whether a catalog has a record of at least this version. One that is only inferred can fall, as at a promotion.
-pub(crate) fn has_record_of(catalog: &Catalog, version: u32) -> bool {
-    catalog.get(VERSION).is_some() && recorded(catalog) >= version
+fn record(catalog: &Catalog, version: u32) -> Amendment {
+    Amendment {
+        version: catalog.version(),
+        put: vec![Document {
+            name: CLUSTER_VERSION.to_owned(),
+            content: version.encode_to_vec(),
+        }],
+        delete: Vec::new(),
+    }
 }
 
 /// Names the members that keep the cluster from a version, each with the reason; empty if none does.
@@ -59,31 +53,28 @@ pub(crate) fn obstacles(members: &[MemberVersion], version: u32) -> String {
 }
 
 impl Member {
-    /// Whether the data may predate the limits that came with cluster version 2. Their defaults only warn then,
-    /// because the cluster may have served writes that exceed them.
-    pub fn is_upgraded(&self) -> bool {
-        !self.options().began_new_cluster
-            && self
-                .store()
-                .catalog()
-                .borrow()
-                .get(NEVER_UPGRADED)
-                .is_none()
-    }
-
-    pub(crate) fn compacts_near_quota_by_default(&self) -> bool {
-        self.catalog().get(COMPACTS_NEAR_QUOTA).is_some()
-    }
-
-    pub(crate) fn defragments_by_default(&self) -> bool {
-        self.catalog().get(AUTO_DEFRAG).is_some()
+    /// Commits the oldest version that this binary runs at, unless the catalog records it. Some entries have another effect
+    /// below that version, so every proposal waits for this. It needs only a quorum, and no hold applies.
+    pub(crate) async fn record_floor(&self) -> Result<(), ServiceError> {
+        loop {
+            let catalog = self.catalog();
+            if recorded(&catalog) >= version::FLOOR {
+                self.0.has_recorded_floor.store(true, Ordering::Relaxed);
+                return Ok(());
+            }
+            let op = Some(Op::Amend(record(&catalog, version::FLOOR)));
+            let command = self.attribute(Actor::Server, Vec::new(), Command { op });
+            let proposed = self.node().propose(command).await;
+            proposed.map_err(propose_error::unanswered)?;
+            self.read_barrier().await?;
+        }
     }
 
     pub(crate) fn version_support(&self) -> VersionSupport {
         let options = self.options();
         let is_held = version_hold::is_held(&self.catalog());
         let max = if is_held {
-            version::FIRST
+            version::FLOOR
         } else {
             options.max_cluster_version
         };
@@ -114,14 +105,6 @@ impl Member {
         let call = self.peers().call(id, PeerRequest::Version(Done {}));
         match tokio::time::timeout(QUERY_TIMEOUT, call).await.ok()?.ok()? {
             PeerAnswer::Version(support) => Some(support),
-            // The request is newer than that member.
-            PeerAnswer::Refused(refusal) if refusal.reason() == RefusalReason::Invalid => {
-                Some(VersionSupport {
-                    supported: version::FIRST,
-                    allowed: version::FIRST,
-                    is_held: false,
-                })
-            }
             _ => None,
         }
     }
@@ -129,55 +112,18 @@ impl Member {
     /// Records a higher cluster version, unless the catalog has it or a hold.
     pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<(), ServiceError> {
         let mut turn = self.catalog_turn(None).await;
-        while let Some(amendment) = self.raising(&self.catalog(), version) {
-            if turn.amend(Actor::Server, Vec::new(), amendment).await? {
-                break;
+        loop {
+            let catalog = self.catalog();
+            if recorded(&catalog) >= version || version_hold::is_held(&catalog) {
+                return Ok(());
+            }
+            if turn
+                .amend(Actor::Server, Vec::new(), record(&catalog, version))
+                .await?
+            {
+                return Ok(());
             }
         }
-        Ok(())
-    }
-
-    fn raising(&self, catalog: &Catalog, version: u32) -> Option<Amendment> {
-        if recorded(catalog) > version
-            || has_record_of(catalog, version)
-            || version_hold::is_held(catalog)
-        {
-            return None;
-        }
-        let mut put = vec![Document {
-            name: VERSION.to_owned(),
-            content: version.encode_to_vec(),
-        }];
-        if self.options().began_new_cluster {
-            put.push(Document {
-                name: NEVER_UPGRADED.to_owned(),
-                content: Vec::new(),
-            });
-        }
-        let (began_with, is_first) = (
-            self.options().began_cluster_with,
-            catalog.get(VERSION).is_none(),
-        );
-        if is_first && began_with.min(version) >= version::PROTOCOL_EXTENSIONS {
-            put.push(super::protocol_rules::marker());
-        }
-        if is_first && began_with >= version::COMPACTS_NEAR_QUOTA {
-            put.push(Document {
-                name: COMPACTS_NEAR_QUOTA.to_owned(),
-                content: Vec::new(),
-            });
-        }
-        if is_first && began_with.min(version) >= version::AUTO_DEFRAG {
-            put.push(Document {
-                name: AUTO_DEFRAG.to_owned(),
-                content: Vec::new(),
-            });
-        }
-        Some(Amendment {
-            version: catalog.version(),
-            put,
-            delete: Vec::new(),
-        })
     }
 }
 

@@ -7,8 +7,9 @@ use quorate_server_base::version::ClusterVersion;
 
 use crate::member::MemberOptions;
 
-/// The protocols that this binary speaks between members.
-const MIN_PROTOCOL: u32 = version::protocol(version::FIRST);
+/// The protocols that this binary accepts between members. One of the previous release sends the first until it has
+/// learned its cluster's version.
+const MIN_PROTOCOL: u32 = version::protocol(1);
 const MAX_PROTOCOL: u32 = version::protocol(version::SUPPORTED);
 
 /// A member, as it signs its messages.
@@ -45,7 +46,7 @@ impl Party {
         Self {
             cluster_id: known.cluster_id,
             member_id,
-            cluster_version: ClusterVersion::new(known.cluster_version.max(version::FIRST)),
+            cluster_version: ClusterVersion::new(known.cluster_version),
         }
     }
 
@@ -108,30 +109,26 @@ mod tests {
 
     #[test]
     fn a_release_is_accepted_while_it_supports_the_cluster_version() {
-        let (before, after) = (party(7, 2, 1), party(7, 2, 2));
-        assert_eq!((before.to(1).protocol, after.to(1).protocol), (3, 4));
-        let from = |protocol, max_protocol| Envelope {
-            protocol,
-            max_protocol,
-            ..party(7, 1, 1).to(2)
-        };
-        for (envelope, at_version_1, at_version_2) in [
-            (from(3, 0), Ok(1), Err(Refused::Outdated(1))),
-            (from(3, 4), Ok(1), Ok(1)),
-            (from(4, 5), Ok(1), Ok(1)),
+        let own = party(7, 2, 0);
+        assert_eq!(own.to(1).protocol, 10);
+        for (protocol, max_protocol, expected) in [
+            (3, 10, Ok(1)),
+            (10, 10, Ok(1)),
+            (10, 11, Ok(1)),
+            (3, 0, Err(Refused::Outdated(1))),
+            (9, 9, Err(Refused::Outdated(1))),
             (
-                from(2, 0),
-                Err(Refused::Outdated(1)),
-                Err(Refused::Outdated(1)),
-            ),
-            (
-                from(MAX_PROTOCOL + 1, MAX_PROTOCOL + 1),
-                Err(Refused::Outdated(2)),
+                MAX_PROTOCOL + 1,
+                MAX_PROTOCOL + 1,
                 Err(Refused::Outdated(2)),
             ),
         ] {
-            assert_eq!(before.sender(Some(&envelope)), at_version_1, "{envelope:?}");
-            assert_eq!(after.sender(Some(&envelope)), at_version_2, "{envelope:?}");
+            let envelope = Envelope {
+                protocol,
+                max_protocol,
+                ..party(7, 1, 0).to(2)
+            };
+            assert_eq!(own.sender(Some(&envelope)), expected, "{envelope:?}");
         }
     }
 }

@@ -13,7 +13,6 @@ use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::quota::DISK_RESERVE;
-use quorate_server_base::version;
 use quorate_server_catalog::{alert_history, alerts, configs, policies, rollouts};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
@@ -119,7 +118,6 @@ async fn store(
     now: Now,
 ) -> Result<(), Error> {
     let changes = tracker.changes(&alerts::all(&member.catalog()), findings, now);
-    let has_history = member.options().cluster_version.get() >= version::SILENCES;
     for batch in changes.chunks(alerts::BATCH) {
         // Each with whether it was firing before.
         let mut merged: Vec<(Alert, bool)> = Vec::new();
@@ -132,9 +130,7 @@ async fn store(
             merged = batch.iter().filter_map(merge).collect();
             let put = Vec::from_iter(merged.iter().map(|(alert, _)| alert.clone()));
             let mut amendment = alerts::change(catalog, &put, &[]);
-            if has_history {
-                alert_history::record(catalog, &put, &mut amendment);
-            }
+            alert_history::record(catalog, &put, &mut amendment);
             Ok((!put.is_empty()).then_some(amendment))
         };
         if !leading::amend(member, change).await? {
@@ -292,7 +288,7 @@ impl Round<'_> {
         }
     }
 
-    /// The registered services, without the names that are only read. A data node of an earlier release lists no capacity.
+    /// The registered services, without the names that are only read.
     async fn capacities(
         &self,
         namespace: &str,

@@ -8,9 +8,6 @@ use quorate_server_data_dir::DataDir;
 
 use crate::member::{Member, versions};
 
-/// Maximum number of non-voters. Each member has a connection to and from each of the others.
-pub const MAX_NON_VOTERS: usize = 128;
-
 /// The pause between attempts starts short, so that a new cluster gets its version at once, and doubles.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -29,12 +26,16 @@ pub async fn raise(member: Member) {
         );
     }
     loop {
-        if versions::has_record_of(&member.catalog(), version::SUPPORTED) {
+        let current = versions::recorded(&member.catalog());
+        if current >= version::SUPPORTED {
             return;
         }
-        let current = versions::recorded(&member.catalog());
-        let next = current.saturating_add(1).min(version::SUPPORTED);
-        if member.node().is_leader() {
+        let next = current + 1;
+        if member.node().is_leader() && current < version::FLOOR {
+            if let Err(status) = member.record_floor().await {
+                tracing::debug!(%status, "cannot record the cluster version; will retry");
+            }
+        } else if member.node().is_leader() {
             if let Err(status) = member.end_repair_holds().await {
                 tracing::debug!(%status, "cannot end a repair's hold of the cluster version; will retry");
             }
@@ -55,34 +56,33 @@ pub async fn raise(member: Member) {
     }
 }
 
-/// Adopts the version in the catalog. The data directory records it first, so that an older binary refuses to start.
+/// Adopts the version in the catalog, if it is above `known`, the one in the data directory. The directory records it
+/// first, so that an older binary refuses to start. Returns the directory's version.
 ///
 /// # Errors
 /// The version is newer than this binary, or the directory cannot be written.
-pub fn adopt(member: &Member, data_dir: &DataDir) -> Result<(), Failure> {
+pub fn adopt(member: &Member, data_dir: &DataDir, known: u32) -> Result<u32, Failure> {
     let recorded = versions::recorded(&member.catalog());
-    let known = &member.options().cluster_version;
-    if recorded > known.get() {
+    if recorded > known {
         data_dir.record_cluster_version(recorded)?;
         version::check_supported(recorded).map_err(|why| data_dir.rejected(why))?;
-        known.raise(recorded);
+        member.options().cluster_version.raise(recorded);
         tracing::info!(
             "the cluster version is now {recorded}; releases that do not support it can no longer run in this cluster"
         );
     }
-    if known.get() >= version::MANY_NON_VOTERS {
-        member.node().allow_learners(MAX_NON_VOTERS);
-    }
-    Ok(())
+    Ok(recorded.max(known))
 }
 
 /// Adopts every new version; returns only if the member must stop.
 pub async fn follow(member: &Member, data_dir: &DataDir) -> Failure {
     let mut changes = member.store().catalog();
     changes.mark_changed();
+    let mut known = data_dir.identity().cluster_version();
     while changes.changed().await.is_ok() {
-        if let Err(failure) = adopt(member, data_dir) {
-            return failure;
+        match adopt(member, data_dir, known) {
+            Ok(version) => known = version,
+            Err(failure) => return failure,
         }
     }
     std::future::pending().await

@@ -165,7 +165,7 @@ async fn look(
     Ok(Some(Transition {
         key: key.clone(),
         before: rollout.clone(),
-        next: leading::storable(member, next),
+        next,
         listeners: observation.census.listeners,
     }))
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use quorate_auth::{Actor, Change, ROOT};
 use quorate_proto::log::{UserPassword, UserRole};
+use quorate_server_base::authority;
 use quorate_server_base::authority::files::Files;
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::authority::{Authority, Holder, records};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::{authority, version};
 use quorate_server_config::CaFiles;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
@@ -200,8 +200,6 @@ async fn secure_cluster(
     own: Authority,
     is_given: bool,
 ) -> Result<(), ServiceError> {
-    // No older release can be a member, so there is no need to wait until every member responds.
-    member.raise_cluster_version(version::AUTH).await?;
     let mut turn = member.catalog_turn(None).await;
     let catalog = member.catalog();
     let recorded = records::authority(&catalog).map(|recorded| recorded.at_revision(0));

@@ -8,11 +8,10 @@ use quorate_auth::{Actor, AuthState, Change, EDGE_ROLE};
 use quorate_proto::log::{RoleServices, UserPassword, UserRole};
 use quorate_server_base::authority::{now, records};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 use quorate_server_catalog::{Catalog, handover, installation};
 use quorate_server_data_dir::random_id;
 
-use crate::member::{Member, versions};
+use crate::member::Member;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -36,8 +35,7 @@ pub async fn keep(member: Member) {
 }
 
 fn is_due(catalog: &Catalog) -> bool {
-    versions::recorded(catalog) >= version::INSTALLATION
-        && (installation::is_outdated(catalog) || records::upgrade_tokens(catalog).is_some())
+    installation::is_outdated(catalog) || records::upgrade_tokens(catalog).is_some()
 }
 
 /// Makes the changes that are due, on any member.

@@ -7,10 +7,8 @@ use std::hash::Hash;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use quorate_auth::Actor;
 use quorate_proto::log::Amendment;
-use quorate_proto::v1::Rollout;
 use quorate_server_base::clock::steady_ms;
 use quorate_server_base::service_error::to_error;
-use quorate_server_base::version;
 use quorate_store::Catalog;
 use quorate_types::Error;
 
@@ -21,25 +19,9 @@ const CONCURRENCY: usize = 32;
 
 /// The term in which this member is in charge of rollouts and alerts, if it is.
 pub(super) fn term(member: &Member) -> Option<u64> {
-    let is_in_charge = member.node().is_leader()
-        && member.has_leader()
-        && member.options().cluster_version.get() >= version::POLICIES
-        && !member.catalog().is_standby();
+    let is_in_charge =
+        member.node().is_leader() && member.has_leader() && !member.catalog().is_standby();
     is_in_charge.then(|| member.node().status().term)
-}
-
-/// Removes the fields of a rollout that the cluster version does not support.
-pub(super) fn storable(member: &Member, mut rollout: Rollout) -> Rollout {
-    let cluster_version = member.options().cluster_version.get();
-    if let Some(evidence) = &mut rollout.evidence {
-        if cluster_version < version::SECTIONS {
-            evidence.checks.clear();
-        }
-        if cluster_version < version::SUCCESS_EVIDENCE {
-            (evidence.canary_success, evidence.stable_success) = (None, None);
-        }
-    }
-    rollout
 }
 
 /// Commits a change of the newest catalog. `change` returns `None`, and this `false`, if nothing is left to change.

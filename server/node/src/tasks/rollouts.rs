@@ -75,15 +75,7 @@ async fn look(
         let outcome = quorate_rollout::look(&rollout, &observation, now_ms());
         history = observation.history;
         match outcome {
-            Outcome::Changed(next) => {
-                store(
-                    &member,
-                    &service,
-                    &rollout,
-                    Some(leading::storable(&member, next)),
-                )
-                .await
-            }
+            Outcome::Changed(next) => store(&member, &service, &rollout, Some(next)).await,
             Outcome::Waiting(_) => Ok(()),
         }
     };

@@ -37,7 +37,6 @@ async fn follow_changes(member: Member, registry: Registry, mut known: Catalog) 
     let mut changes = member.store().catalog();
     changes.mark_changed();
     while changes.changed().await.is_ok() {
-        registry.set_upgraded(member.is_upgraded());
         let (catalog, registry) = (member.catalog(), registry.clone());
         let before = std::mem::replace(&mut known, catalog.clone());
         if !catalog::slots_or_overrides_changed(&before, &catalog) {

@@ -10,7 +10,6 @@ use quorate_proto::v1::{DiscoverRequest, TrafficBatch, TrafficFetch, TrafficSubs
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::Registry;
 use quorate_server_base::clock::steady_ms;
-use quorate_server_base::version::{self, ClusterVersion};
 use quorate_traffic::{NodeState, Replica, traffic_name};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -31,7 +30,7 @@ const NEWCOMER_PAUSE: Duration = Duration::from_millis(50);
 type Queues = HashMap<u64, mpsc::Sender<TrafficBatch>>;
 
 /// Runs until its future is dropped.
-pub async fn exchange(traffic: Traffic, registry: Registry, cluster_version: ClusterVersion) {
+pub async fn exchange(traffic: Traffic, registry: Registry) {
     let (mut queues, mut senders) = (Queues::new(), JoinSet::new());
     let mut last_interval = 0;
     loop {
@@ -45,7 +44,6 @@ pub async fn exchange(traffic: Traffic, registry: Registry, cluster_version: Clu
             review(&traffic, &registry).await;
         }
         let local = registry.clone();
-        let may_pause = cluster_version.get() >= version::TRAFFIC_PAUSES;
         let batches = traffic.blocking(move |traffic| {
             traffic.announce(begins_interval);
             let (nodes, has_sessions) = traffic.update_slots();
@@ -54,7 +52,7 @@ pub async fn exchange(traffic: Traffic, registry: Registry, cluster_version: Clu
                 has_sessions,
                 subscribers: subscribers.unwrap_or_default(),
                 ejections: traffic.with_replica(|replica| replica.decided(|key| local.leads(key))),
-                slowdown: local.slowdown().filter(|_| may_pause),
+                slowdown: local.slowdown(),
             };
             let replicas = |slot| local.replicas(slot);
             let batches = traffic

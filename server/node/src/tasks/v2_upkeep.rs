@@ -9,7 +9,6 @@ use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::{CompactionRequest, RangeRequest};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::version;
 use quorate_v2::{V2Action, V2Write, layout, read};
 
 use crate::member::Member;
@@ -34,16 +33,14 @@ pub async fn keep(member: Member) {
 
 /// Returns the time until the next step.
 async fn step(member: &Member) -> Result<Duration, ServiceError> {
-    let options = member.options();
     if !member.node().is_leader()
-        || options.cluster_version.get() < version::V2_API
         || member.store().is_standby()
         || member.small_v2(|keys| read::index(keys)).await? == 0
     {
         return Ok(INTERVAL);
     }
     let pause = expire(member).await?;
-    if !options.auto_compaction {
+    if !member.options().auto_compaction {
         compact(member).await?;
     }
     Ok(pause)

@@ -169,11 +169,7 @@ impl Plane {
             held: of_user.unwrap_or_else(|| self.slots.instances(key.namespace())),
             is_root,
         };
-        limit.check_share(
-            "instance",
-            usage,
-            self.slots.is_upgraded.load(Ordering::Relaxed),
-        )
+        limit.check_share("instance", usage)
     }
 
     /// Changes an instance this session holds.

@@ -129,15 +129,10 @@ impl Service {
         })
     }
 
-    /// The same is known; but an instance that its owner seemed to have given up may be its again. And an update that
-    /// came through a node of an earlier release has lost its user.
+    /// The same is known; but an instance that its owner seemed to have given up may be its again.
     fn confirm(&mut self, fact: &Fact, here: &Fact, context: Context<'_>) -> Merged {
         if let (Fact::Instance { keeper, .. }, Fact::Instance { keeper: before, .. }) = (fact, here)
-            && (keeper.run.epoch > before.run.epoch
-                || (keeper.run.epoch == before.run.epoch
-                    && !Arc::ptr_eq(&before.run, context.me)
-                    && keeper.user.is_some()
-                    && before.user.is_none()))
+            && keeper.run.epoch > before.run.epoch
         {
             let owner = self.successor(fact.id(), keeper.clone());
             self.hand_over(fact.id(), owner, None, context);

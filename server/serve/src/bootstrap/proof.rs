@@ -4,7 +4,6 @@
 //! give. The marks do: two directories that have exchanged messages have the same history.
 
 use quorate_proto::v1::{History, IdentifyResponse};
-use quorate_server_base::version;
 use quorate_server_data_dir::{Origin, Predecessor};
 
 use super::joining;
@@ -31,7 +30,7 @@ fn has_committed_nothing(old: &Predecessor) -> bool {
     };
     // The marks are saved on a best-effort basis, so the cluster version must agree.
     old.marks.len() < others_in_quorum
-        && old.identity.cluster_version() == version::FIRST
+        && old.identity.cluster_version() == 0
         && old.identity.restored_from.is_none()
 }
 

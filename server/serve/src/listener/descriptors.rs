@@ -1,8 +1,9 @@
 //! File descriptors: connections must leave enough of them to the log and the state, which cannot
 //! go on without.
 
-use quorate_server_node::tasks::cluster_version::MAX_NON_VOTERS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::state::MAX_NON_VOTERS;
 
 /// What all but client connections may need: the log's files, the state's, listeners, peers.
 const RESERVED: u64 = 256;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use quorate_auth::EDGE_ROLE;
 use quorate_proto::v1::{EnrollRequest, EnrollResponse, RevokeJoinTokenRequest};
+use quorate_server_base::address;
 use quorate_server_base::authority::certificate::requested_key;
 use quorate_server_base::authority::{Holder, MAX_EDGE_LIFETIME, User, canonical_host, now};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_code};
-use quorate_server_base::{address, version};
 use quorate_server_catalog::handover;
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks::installation::{locked_out_tokens, next_edge_user_change};
@@ -32,7 +32,6 @@ impl Service {
         member: &Member,
         caller: &Caller,
     ) -> Result<(), ServiceError> {
-        member.require_version(version::EDGES, "edge nodes").await?;
         for id in locked_out_tokens(&member.catalog()) {
             self.revoke_join_token(caller, RevokeJoinTokenRequest { id })
                 .await?;

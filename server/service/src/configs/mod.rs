@@ -21,7 +21,6 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, ConfigAction};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::configs::{self, Request};
 use quorate_server_node::member::Member;
@@ -53,20 +52,12 @@ async fn review<T: Send + 'static>(
     .await
 }
 
-pub(super) async fn require_version(member: &Member) -> Result<(), ServiceError> {
-    member
-        .require_version(version::CONFIGS, "configuration documents")
-        .await
-}
-
 /// The parts of a change that do not depend on the catalog.
 struct Change {
     user: User,
     member: Member,
     signature: v1::Signature,
     listeners: HashMap<ServiceKey, Vec<v1::ConfigListenerState>>,
-    /// Read once, because the buckets of the `listeners` depend on it.
-    cluster_version: u32,
     force: bool,
 }
 
@@ -90,17 +81,15 @@ impl Service {
         for deletion in &request.deletions {
             keys.push(require(&user, deletion.document.as_ref(), right)?);
         }
-        let mut change = Change::new(admin, user, request.signature.clone(), request.force).await?;
+        let mut change = Change::new(admin, user, request.signature.clone(), request.force)?;
         let inherited = configs::inherited_plan(&admin.member.catalog(), &request);
         let warning = inherited.is_some().then(|| {
             "this push repeats content that is in release, and so takes that release's steps; --steps 100 publishes at once".to_owned()
         });
         request.plan = inherited.or(request.plan.take());
         if let Some(plan) = &request.plan {
-            let is_grouped =
-                request.is_directory && change.cluster_version >= version::RELEASE_GROUPS;
             change
-                .count_listeners(&keys, (plan.target.as_ref(), is_grouped))
+                .count_listeners(&keys, (plan.target.as_ref(), request.is_directory))
                 .await;
         }
         let is_dry_run = request.dry_run;
@@ -128,7 +117,7 @@ impl Service {
     ) -> Result<v1::ConfigDocument, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
         let key = require(&user, request.document.as_ref(), WriteConfig)?;
-        let mut change = Change::new(admin, user, request.signature.clone(), request.force).await?;
+        let mut change = Change::new(admin, user, request.signature.clone(), request.force)?;
         let stored = configs::document(&admin.member.catalog(), &key).unwrap_or_default();
         let target = match request.action() {
             ConfigAction::Release => request.plan.as_ref().map(|plan| &plan.target),
@@ -205,7 +194,7 @@ fn require(
 }
 
 impl Change {
-    async fn new(
+    fn new(
         admin: &Admin,
         user: User,
         signature: Option<v1::Signature>,
@@ -213,13 +202,11 @@ impl Change {
     ) -> Result<Self, ServiceError> {
         let signature = audit::signed(signature, &user);
         catalog::check_signature(&signature).map_err(from_error)?;
-        require_version(&admin.member).await?;
         Ok(Self {
             user,
             member: admin.member.clone(),
             signature,
             listeners: HashMap::new(),
-            cluster_version: admin.member.options().cluster_version.get(),
             force,
         })
     }
@@ -258,7 +245,6 @@ impl Change {
                 is_root: self.user.is_root(),
                 keys: &self.member.options().secret_keys,
                 listeners: &self.listeners,
-                cluster_version: self.cluster_version,
                 force: self.force,
             };
             plan(catalog, &request).map_err(from_error)

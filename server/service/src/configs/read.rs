@@ -7,7 +7,6 @@ use quorate_rollout::Outcome;
 use quorate_rollout::releases::Judge;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::configs;
 use quorate_server_node::member::Member;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
@@ -87,7 +86,7 @@ impl Service {
             Ok(v1::ListConfigsResponse {
                 documents,
                 filtered,
-                tracks_pushes: member.options().cluster_version.get() >= version::RELEASE_GROUPS,
+                tracks_pushes: true,
             })
         };
         match is_review {
@@ -163,9 +162,6 @@ impl Service {
             &admin.member,
         );
         let mut document = configs::existing(&member.catalog(), &key).map_err(from_error)?;
-        if member.options().cluster_version.get() < version::CONFIGS {
-            super::require_version(member).await?;
-        }
         let target = active_release(&document).and_then(|release| release.target.as_ref());
         let is_releasing = active_release(&document).is_some();
         let is_grouped = configs::group_of(&document).is_some();

@@ -8,7 +8,6 @@ use quorate_proto::convert;
 use quorate_proto::v1::{ConfigDocument, ConfigVersionState, RolloutState, Signature};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::configs;
 use quorate_store::Catalog;
 use quorate_types::ServiceKey;
@@ -68,9 +67,6 @@ impl Service {
     ) -> Result<Vec<DocumentEvent>, ServiceError> {
         let member = self.admit_inspection(caller, service)?.member.clone();
         let (_, user) = self.admit_operator(caller).map_err(from_error)?;
-        if member.options().cluster_version.get() < version::CONFIGS {
-            return Ok(Vec::new());
-        }
         let read = Box::pin(member.documents_read_by(service)).await;
         away(move || {
             let catalog = member.catalog();

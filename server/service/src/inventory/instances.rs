@@ -10,7 +10,6 @@ use quorate_proto::v1;
 use quorate_registry::{InstancePage, InstanceQuery, InstanceState, Registry};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_types::{Error, ErrorCode, ServiceKey, origin, worker};
 use tokio::time::timeout;
 
@@ -106,11 +105,9 @@ impl Service {
         let responses = inspect(admin, replicas.into_iter().collect(), &request).await;
         let events = responses.into_iter().map(|one| one.events);
         events.max_by_key(Vec::len).ok_or_else(|| {
-            let why = if admin.may_inspect() {
-                format!("no replica of service {key} responds; check the data nodes with 'quorate status'")
-            } else {
-                "reading events from other data nodes needs cluster version 4; upgrade all members".to_owned()
-            };
+            let why = format!(
+                "no replica of service {key} responds; check the data nodes with 'quorate status'"
+            );
             from_error(Error::new(ErrorCode::Unavailable, why))
         })
     }
@@ -124,13 +121,6 @@ impl Service {
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         user.require(key, Discover).map_err(from_error)?;
         Ok(admin)
-    }
-}
-
-impl Admin {
-    /// Whether all members know the requests for inspections and previews.
-    pub(crate) fn may_inspect(&self) -> bool {
-        self.member.options().cluster_version.get() >= version::INSPECTION
     }
 }
 
@@ -163,10 +153,9 @@ fn states_of_copies(
 /// The responses that arrive in time, in the order of the members' ids.
 async fn inspect(
     admin: &Admin,
-    mut members: BTreeSet<u64>,
+    members: BTreeSet<u64>,
     request: &v1::RegistryInspect,
 ) -> Vec<v1::RegistryInspected> {
-    members.retain(|id| admin.may_inspect() || *id == admin.member.options().member_id);
     let call = |id| timeout(MEMBER_TIMEOUT, admin.registry.inspect(id, request.clone()));
     let calls: Vec<_> = members.into_iter().map(call).collect();
     let responses = join_all(calls).await.into_iter();

@@ -161,7 +161,6 @@ async fn take_census(registry: Registry) -> Census {
         let batch = registry.list_services(&request).await?;
         for summary in &batch.services {
             let key = convert::service_key(summary.service.as_ref())?;
-            // A data node of an earlier release reports none.
             let capacity = summary
                 .capacity
                 .clone()

@@ -8,10 +8,10 @@ use quorate_auth::{ServiceRight, all_services};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1;
 use quorate_proto::v1::change_links_request::Change;
+use quorate_server_base::address;
 use quorate_server_base::authority::{random, records, sha256};
 use quorate_server_base::links::{state, token};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_base::{address, version};
 use quorate_server_catalog::{Catalog, links};
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks::links::check_token;
@@ -104,7 +104,6 @@ impl Service {
         }
         let no_change = || ServiceError::invalid_argument("the request names no change");
         let (member, change) = (&admin.member, request.change.ok_or_else(no_change)?);
-        member.require_version(version::LINKS, "links").await?;
         let signature = audit::signed(request.signature, &user);
         if let Change::SetImport(change) = &change {
             member.catch_up().await;

@@ -7,7 +7,6 @@ use futures::stream::{self, Stream, StreamExt as _};
 use quorate_proto::etcdserverpb::SnapshotResponse;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, refused, server_stopped};
-use quorate_server_base::version;
 use quorate_server_node::member::Member;
 use quorate_store::snapshot::SnapshotSource;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -47,7 +46,8 @@ impl Snapshots {
         let turn = Arc::clone(&self.turns)
             .try_acquire_owned()
             .map_err(|_| ServiceError::resource_exhausted("etcdserver: too many requests"))?;
-        let is_for_etcd = !caller.wants_native_snapshot && uses_etcd_format(member).await;
+        let is_for_etcd =
+            !caller.wants_native_snapshot && member.options().etcd.sends_etcd_snapshots;
         let store = member.store().clone();
         let mut source = away(move || store.snapshot().map_err(refused)).await?;
         let storage_version = member.etcd_cluster_version();
@@ -64,19 +64,6 @@ impl Snapshots {
         });
         Ok(responses(taken, ended).boxed())
     }
-}
-
-/// Whether the member runs in etcd mode, and no member is known to be held at a release that could not restore etcd's
-/// format. The cluster version alone would not do: a new cluster reaches it only once all members respond.
-async fn uses_etcd_format(member: &Member) -> bool {
-    let options = member.options();
-    let is_wanted = options.etcd.sends_etcd_snapshots;
-    if !is_wanted || options.cluster_version.get() >= version::ETCD_SNAPSHOTS {
-        return is_wanted;
-    }
-    let members = member.member_versions().await;
-    let mut known = members.iter().filter_map(|member| member.support);
-    known.all(|support| support.allowed >= version::ETCD_SNAPSHOTS)
 }
 
 /// All pieces, then how it ended if that was not well: a stream must not end as if it were whole.

@@ -62,9 +62,7 @@ impl Service {
                 dry_run: true,
                 ..Default::default()
             };
-            let version = admin.member.options().cluster_version.get();
-            let plan =
-                move || policies::plan(&catalog, &[edit], &options, version).map_err(from_error);
+            let plan = move || policies::plan(&catalog, &[edit], &options).map_err(from_error);
             draft = away(plan).await?.after;
             revision = 0;
         }

@@ -16,7 +16,6 @@ use quorate_policy::Scope;
 use quorate_proto::{convert, v1};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_base::version;
 use quorate_server_catalog::policies;
 pub use quorate_server_catalog::policies::file::MAX_FILE_BYTES as MAX_POLICY_FILE_BYTES;
 use quorate_server_catalog::policies::file::Source;
@@ -134,10 +133,8 @@ async fn change(
     let mut options = options.unwrap_or_default();
     options.signature = Some(audit::signed(options.signature.take(), user));
     let (is_dry_run, wants_preview) = (options.dry_run, options.preview);
-    let cluster_version = admin.member.options().cluster_version.get();
-    let planner = Arc::new(move |catalog: &Catalog| {
-        policies::plan(catalog, &edits(catalog)?, &options, cluster_version)
-    });
+    let planner =
+        Arc::new(move |catalog: &Catalog| policies::plan(catalog, &edits(catalog)?, &options));
     // New defaults are validated against every document of their namespace, which can take long.
     let plan = |catalog: Catalog| {
         let planner = Arc::clone(&planner);
@@ -160,9 +157,6 @@ async fn change(
             .map_err(from_error)?;
     }
     let member = &admin.member;
-    member
-        .require_version(version::POLICIES, "traffic policies")
-        .await?;
     if fail_if_empty {
         let planned = plan(member.catalog()).await?;
         check_routes(&previews(admin, planned.after, planned.outcome).await).map_err(from_error)?;

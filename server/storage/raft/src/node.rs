@@ -201,11 +201,6 @@ impl Node {
         index.is_some() && *self.inner.applied.borrow() >= index
     }
 
-    /// Raises the [limit](crate::Limits::learners) on members without a vote, which applies while this member leads.
-    pub fn allow_learners(&self, count: usize) {
-        self.inner.asker.changer.allow_learners(count);
-    }
-
     /// Changes who is in the cluster, or who leads it. Whoever leads makes the change; it is known here when this
     /// returns. Asked for again after an error, each is made once.
     ///

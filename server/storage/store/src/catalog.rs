@@ -16,7 +16,7 @@ use rpds::RedBlackTreeMapSync;
 
 use crate::error::{EtcdError, StoreFault, disk};
 use crate::kinds::{self, Copies, KINDS};
-use crate::{consul, rows, standby, tables};
+use crate::standby;
 
 /// The prefix of a document's key in the metadata table.
 const ROW: &str = "catalog/";
@@ -52,7 +52,7 @@ impl PartialEq for Catalog {
 impl Eq for Catalog {}
 
 impl Catalog {
-    /// The expected version of an update that applies unconditionally. Needs cluster version 5.
+    /// The expected version of an update that applies unconditionally.
     pub const ANY_VERSION: u64 = u64::MAX;
 
     /// The catalog's version, which grows with each update.
@@ -103,24 +103,6 @@ impl Catalog {
     pub fn cluster_version(&self) -> Option<u32> {
         let content = self.get(kinds::CLUSTER_VERSION)?;
         Some(u32::decode(content).unwrap_or(u32::MAX))
-    }
-
-    /// Whether no release that cannot read packed rows may run in this cluster.
-    pub(crate) fn packs_rows(&self) -> bool {
-        self.cluster_version() >= Some(rows::PACKED_VERSION)
-    }
-
-    /// The lowest store format whose readers honour all documents.
-    fn schema(&self) -> u32 {
-        if consul::has_attributes(self) {
-            tables::SCHEMA_WITH_ATTRIBUTES
-        } else if self.is_standby() {
-            tables::SCHEMA_OF_STANDBY
-        } else if self.auth.is_configured() {
-            tables::SCHEMA_WITH_AUTH
-        } else {
-            tables::FIRST_SCHEMA
-        }
     }
 
     /// The content of a document.
@@ -384,9 +366,6 @@ impl Catalog {
         meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
     ) -> Result<(), StoreFault> {
         let action = "writing the catalog";
-        if self.schema() > before.schema() {
-            tables::raise_schema(meta, self.schema())?;
-        }
         for name in self.changed_since(before) {
             let row = format!("{ROW}{name}");
             match self.get(name) {

@@ -15,7 +15,7 @@ use crate::error::StoreFault;
 use crate::holds::CompactionHold;
 use crate::memtable::Layers;
 use crate::revision::Revision;
-use crate::space::RowBytes;
+use crate::space;
 use crate::store::Store;
 use crate::view::View;
 
@@ -144,12 +144,12 @@ impl Defragmentation {
     fn copy_rows(&mut self, view: &View) -> Result<bool, StoreFault> {
         let start = self.last.map_or(Bound::Unbounded, Bound::Excluded);
         let found = view.layers.scan(start, view.standing.revision)?;
-        let (bytes, last) = self.draft.append(&view.standing.catalog, |push| {
+        let (bytes, last) = self.draft.append(|push| {
             let (mut bytes, mut last) = (0, None);
             for row in found {
                 let (revision, row) = row?;
                 push(revision, &row)?;
-                bytes += RowBytes::of(row.len()).packed as usize;
+                bytes += space::row_bytes(row.len()) as usize;
                 last = Some(revision);
                 if bytes >= PIECE {
                     break;

@@ -79,11 +79,10 @@ impl Draft {
     /// Adds rows behind those there are: as many as `write` pushes. The catalog's cluster version decides their layout.
     pub(crate) fn append<R>(
         &self,
-        catalog: &Catalog,
         write: impl FnOnce(&mut PushRow<'_>) -> Result<R, StoreFault>,
     ) -> Result<R, StoreFault> {
         let txn = self.begin(Durability::None)?;
-        let written = rows::append(&txn, catalog.packs_rows(), write)?;
+        let written = rows::append(&txn, write)?;
         txn.commit().map_err(disk("writing the rows"))?;
         Ok(written)
     }

@@ -181,7 +181,6 @@ mod tests {
                 "{odd}: {differences} of {slices}"
             );
         }
-        // Older members hash everything.
         let whole = leader.store.hash_slice(1..=last, usize::MAX).unwrap();
         assert_eq!(whole, leader.store.hash_kv(last).unwrap());
         assert!(leader.store.hash_slice(1..=last + 1, 60).is_err());

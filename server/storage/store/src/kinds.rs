@@ -24,11 +24,11 @@ pub struct Kind {
     pub noun: &'static str,
     /// The copies that have it.
     pub copies: Copies,
-    /// The cluster version that a standby needs to take it from a mirror, if an earlier one has members that reject it.
+    /// The cluster version from which a mirror's log entry may have it. Stored entries of earlier ones keep their effect.
     pub since: u32,
 }
 
-/// The cluster version. A backup leaves it out, so any release that reads the snapshot format can restore one.
+/// The cluster version. A backup leaves it out, and the restored cluster records its own.
 pub const CLUSTER_VERSION: &str = "cluster/version";
 
 /// The directory of the holds that keep the cluster version from rising.
@@ -92,7 +92,7 @@ pub const KINDS: &[Kind] = &[
     kind("standby/state", "standby_state", Copies::Snapshot),
     kind(HANDOVER, "handover", Copies::Snapshot),
     kind("staging", "staging_copy", Copies::Snapshot),
-    // The defaults that the cluster was created with.
+    // The defaults that a cluster of release 0.5.0 or earlier was created with. Only those releases read them.
     kind("never-upgraded", "default_limits", Copies::Snapshot),
     kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
     kind("auto-defrag", "default_defragmentation", Copies::Snapshot),

@@ -16,7 +16,7 @@ use crate::file::OpenFile;
 use crate::lease_rows::{self, LeaseRow, LeaseRows};
 use crate::revision::Revision;
 use crate::rows::{self, Cursor, Row, Rows};
-use crate::tables::{META, Standing};
+use crate::tables::{self, META, Standing};
 
 /// What an entry counts beside its bytes: a guess, so that many small ones fill a memtable, too.
 const ENTRY_BYTES: usize = 256;
@@ -144,16 +144,14 @@ impl Layers {
         txn: &WriteTransaction,
     ) -> Result<(), StoreFault> {
         if !memtable.rows.is_empty() {
-            // Unit tests have no cluster version. They pack all but the first rows, so that they read both layouts.
-            let may_pack =
-                standing.catalog.packs_rows() || (cfg!(test) && self.committed.revision > 4);
-            rows::append(txn, may_pack, |push| {
+            rows::append(txn, |push| {
                 let mut rows = memtable.rows.iter();
                 rows.try_for_each(|(revision, row)| push(*revision, row))
             })?;
         }
         lease_rows::write(txn, &outcomes(&memtable.leases))?;
         let mut meta = txn.open_table(META).map_err(disk("opening the tables"))?;
+        tables::raise_schema(&mut meta)?;
         if standing.alarms != self.committed.alarms {
             standing.write_alarms(&mut meta)?;
         }

@@ -6,7 +6,7 @@ use crate::error::{EtcdError, StoreFault};
 use crate::index::change_bytes;
 use crate::record::Record;
 use crate::revision::Revision;
-use crate::space::RowBytes;
+use crate::space;
 use crate::store::Store;
 
 impl Store {
@@ -25,7 +25,7 @@ impl Store {
                 if end == Some(revision.main) {
                     continue;
                 }
-                sum += RowBytes::of(row.len()).packed + change_bytes(Record::decode(&row)?.key());
+                sum += space::row_bytes(row.len()) + change_bytes(Record::decode(&row)?.key());
                 if sum >= bytes {
                     if end.is_some() {
                         return Ok(end);

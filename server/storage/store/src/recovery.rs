@@ -11,10 +11,9 @@ use crate::index::{Index, Loader};
 use crate::lease_rows::LeaseRows;
 use crate::lease_table::LeaseTable;
 use crate::rows::Rows;
-use crate::space::RowBytes;
 
 /// Rebuilds the index from the rows, and sums up their sizes.
-pub(crate) fn load_index(db: &OpenFile, newest: i64) -> Result<(Index, RowBytes), StoreFault> {
+pub(crate) fn load_index(db: &OpenFile, newest: i64) -> Result<(Index, u64), StoreFault> {
     let rows = Rows::open(&db.begin_read().map_err(disk("reading the rows"))?)?;
     let mut loader = Loader::default();
     let mut progress = Progress::new("building the index", db.allocated());

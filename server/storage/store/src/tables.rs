@@ -27,18 +27,8 @@ pub(crate) const META: TableDefinition<'static, &'static str, &'static [u8]> =
 /// [`META`]: what the file is, and in which format.
 const SCHEMA: &str = "schema";
 const SCHEMA_MAGIC: &[u8; 8] = b"quorstor";
-/// The format of a new store.
-pub(crate) const FIRST_SCHEMA: u32 = 1;
-/// The same layout, once it holds users or roles: a release that would not enforce them must reject it.
-pub(crate) const SCHEMA_WITH_AUTH: u32 = 2;
-/// The same layout, on a standby: a release that would accept writes must reject it.
-pub(crate) const SCHEMA_OF_STANDBY: u32 = 3;
-/// A row may have Consul's attributes.
-pub(crate) const SCHEMA_WITH_ATTRIBUTES: u32 = 4;
-/// Rows may be packed into blocks.
-pub(crate) const SCHEMA_WITH_BLOCKS: u32 = 5;
-/// The newest format this version reads.
-const SCHEMA_VERSION: u32 = SCHEMA_WITH_BLOCKS;
+/// The format that this version writes, and the newest that it reads. Each older one is a subset.
+const SCHEMA_VERSION: u32 = 5;
 /// [`META`]: a [`Standing`].
 const STANDING: &str = "standing";
 
@@ -170,19 +160,11 @@ fn decode_schema(row: &[u8]) -> Option<u32> {
     version.try_into().ok().map(u32::from_le_bytes)
 }
 
-/// Writes the format's number, unless it is higher already; part of the caller's transaction.
+/// Writes the format's number; part of the caller's transaction.
 pub(crate) fn raise_schema(
     meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    version: u32,
 ) -> Result<(), StoreFault> {
-    let stored = meta
-        .get(SCHEMA)
-        .map_err(disk("reading the schema"))?
-        .and_then(|row| decode_schema(row.value()));
-    if stored >= Some(version) {
-        return Ok(());
-    }
-    let schema = [&SCHEMA_MAGIC[..], &version.to_le_bytes()].concat();
+    let schema = [&SCHEMA_MAGIC[..], &SCHEMA_VERSION.to_le_bytes()].concat();
     meta.insert(SCHEMA, &schema[..])
         .map_err(disk("writing the schema"))?;
     Ok(())
@@ -236,7 +218,7 @@ fn create(db: &Database) -> Result<Standing, StoreFault> {
         txn.open_table(LEASES)
             .map_err(disk("creating the tables"))?;
         let mut meta = txn.open_table(META).map_err(disk("creating the tables"))?;
-        raise_schema(&mut meta, FIRST_SCHEMA)?;
+        raise_schema(&mut meta)?;
         standing.write(&mut meta)?;
     }
     txn.commit().map_err(disk("creating the database"))?;

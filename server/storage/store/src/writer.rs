@@ -5,7 +5,6 @@ use std::sync::Arc;
 use crate::apply::{AppliedMark, ApplyBatch, Outcome};
 use crate::error::StoreFault;
 use crate::memtable::Layers;
-use crate::space::RowBytes;
 use crate::store::Shared;
 use crate::tables::Standing;
 use crate::view::View;
@@ -53,7 +52,7 @@ impl Writer {
             changes: Vec::new(),
             transactions: Vec::with_capacity(batch.commands.len()),
             lease_changes: Vec::new(),
-            written_bytes: RowBytes::default(),
+            written_bytes: 0,
             row: Vec::new(),
             responses: Default::default(),
         };

@@ -28,7 +28,7 @@ use crate::range::header;
 use crate::record::{Record, add_attributes};
 use crate::response_size::Responses;
 use crate::revision::Revision;
-use crate::space::RowBytes;
+use crate::space;
 use crate::tables::Standing;
 use crate::view::{Reader, State};
 use crate::watch::{Change, Transaction};
@@ -63,7 +63,7 @@ pub(crate) struct Writing<'a> {
     pub(crate) transactions: Vec<Arc<Transaction>>,
     pub(crate) lease_changes: Vec<LeaseChange>,
     /// The size of the rows written.
-    pub(crate) written_bytes: RowBytes,
+    pub(crate) written_bytes: u64,
     /// A row under construction; kept to reuse its memory.
     pub(crate) row: Vec<u8>,
     pub(crate) responses: Responses,
@@ -124,7 +124,7 @@ impl Writing<'_> {
         record.encode(&mut self.row);
         add_attributes(&mut self.row, consul);
         self.layers.push_row(revision, &self.row);
-        self.written_bytes += RowBytes::of(self.row.len());
+        self.written_bytes += space::row_bytes(self.row.len());
     }
 
     fn next_revision(&self) -> Revision {

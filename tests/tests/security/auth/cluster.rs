@@ -28,26 +28,6 @@ async fn log_in_locally(server: &Server, password: &str) -> Result<Result<String
 }
 
 #[tokio::test]
-async fn an_older_cluster_version_has_no_users_and_says_what_to_do() -> Result<()> {
-    let server = Server::start_with(&["--max-cluster-version", "2"])?;
-    let role = AuthRoleAddRequest { name: "r".into() };
-    let error = AuthClient::new(connect(&server).await?)
-        .role_add(role)
-        .await
-        .unwrap_err();
-    assert_eq!(error.code(), Code::FailedPrecondition);
-    ensure!(
-        error
-            .message()
-            .contains("holds it with --max-cluster-version"),
-        "{error}"
-    );
-    let login = rejection(log_in_locally(&server, "secret").await?);
-    assert_eq!(login, "etcdserver: authentication is not enabled");
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_member_that_restarts_alone_logs_users_in_and_remembers_a_revocation() -> Result<()> {
     let mut cluster = Cluster::start_with(2, &CHEAP)?;
     cluster.enable_auth().await?;
@@ -79,11 +59,6 @@ async fn a_member_that_restarts_alone_logs_users_in_and_remembers_a_revocation()
 #[tokio::test]
 async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &CHEAP)?;
-    let role = AuthRoleAddRequest { name: "r".into() };
-    // All members must be up for the cluster version to rise.
-    AuthClient::new(connect(&cluster.members()[0]).await?)
-        .role_add(role)
-        .await?;
     KvClient::new(connect(&cluster.members()[2]).await?)
         .range(range("a", ""))
         .await?;

@@ -92,7 +92,6 @@ fn contradicting_flags_fail_and_leave_nothing() -> Result<()> {
         ("--secure --cert-file a --key-file b", "cert-file"),
         ("--secure --allow-plaintext client", "allow-plaintext"),
         ("--secure --advertise-client http://a:1", "http://a:1"),
-        ("--secure --max-cluster-version 2", "max-cluster-version"),
         ("--secure --cert-lifetime 1s", "3s"),
         ("--secure --tls-san a:1", "without a port"),
         ("--tls-san a", "--secure"),

@@ -90,13 +90,6 @@ async fn probes_verify_their_target_and_present_a_certificate() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_probe_over_tls_waits_for_the_cluster_version() -> Result<()> {
-    let server = Server::start_with(&["--max-cluster-version", "2"])?;
-    let line = format!("persistent add db {} --probe grpcs", server.address());
-    fails_with(server.command(&line).await, "needs cluster version 3")
-}
-
-#[tokio::test]
 async fn the_discovery_service_may_need_tls_and_a_login() -> Result<()> {
     let pki = Pki::new()?;
     let mut service = Server::start_tls(&pki, Tls::Server, &["--bcrypt-cost", "4"])?;

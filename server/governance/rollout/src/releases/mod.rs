@@ -94,7 +94,6 @@ pub struct Judge {
 }
 
 /// A release at its first step. `first` is the percentage of the listeners that the plan's target has, if it has one.
-/// `judges_last_step` needs cluster version 6.
 ///
 /// # Errors
 /// `InvalidArgument`.
@@ -102,7 +101,6 @@ pub fn start(
     document: &ServiceKey,
     version: u64,
     (plan, first): (&ConfigPlan, Option<u32>),
-    judges_last_step: bool,
     signature: &Signature,
 ) -> Result<Rollout, Error> {
     let invalid = |why: String| Err(Error::new(ErrorCode::InvalidArgument, why));
@@ -145,7 +143,7 @@ pub fn start(
         max_wait_ms: plan
             .max_wait_ms
             .unwrap_or(DEFAULT_MAX_WAIT.as_millis() as u64),
-        judges_last_step,
+        judges_last_step: true,
         ..RolloutPlan::default()
     };
     Ok(begin(document, version, plan, signature))

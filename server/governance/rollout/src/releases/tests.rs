@@ -69,7 +69,6 @@ impl Fleet {
             &service(),
             2,
             (&ConfigPlan::default(), None),
-            true,
             &Signature::default(),
         );
         let listeners = fleet.census().listeners;
@@ -578,7 +577,6 @@ fn the_workers_at_an_address_are_chosen_together_unless_there_are_no_others() {
             &service(),
             2,
             (&ConfigPlan::default(), None),
-            true,
             &Signature::default(),
         );
         let mut release = ConfigRelease::default();

@@ -15,7 +15,7 @@ use quorate_proto::v1::{EdgeClientReport, FleetEjection, Refusal, RefusalReason}
 use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
-use quorate_server_base::clock::{now_ms, steady_ms};
+use quorate_server_base::clock::steady_ms;
 use quorate_traffic::{Collector, Query, Replica, Timing};
 use quorate_types::ServiceKey;
 use tokio::sync::{Notify, Semaphore};
@@ -261,11 +261,9 @@ impl Traffic {
             }
             PeerRequest::TrafficQuery(request) => {
                 let query = Query::new(request.query.clone()?).ok()?;
-                let clock_ms = Some(request.clock_ms)
-                    .filter(|ms| *ms > 0)
-                    .unwrap_or_else(now_ms);
-                let selected =
-                    self.with_replica(|replica| replica.select(&query, &request.slots, clock_ms));
+                let selected = self.with_replica(|replica| {
+                    replica.select(&query, &request.slots, request.clock_ms)
+                });
                 PeerAnswer::TrafficAnswer(selected.answer())
             }
             PeerRequest::TrafficFetch(request) => {

@@ -91,7 +91,6 @@ fn write(member: &Member, mut pieces: mpsc::Receiver<Bytes>) -> Result<Received,
             continue;
         };
         member.sample_disk_free();
-        // An older leader announces no size.
         let total = needed.max(written as u64);
         let space = FileSpace::of(member);
         let missing = space.missing_for_snapshot(total - written as u64, total);

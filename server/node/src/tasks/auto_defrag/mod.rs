@@ -11,14 +11,11 @@ use self::rules::{Obstacle, Sample, Surplus};
 use crate::member::Member;
 use crate::member::quota::FileSpace;
 
-/// Twice the longest interval of automatic compaction.
-const DEFAULT_AFTER: Duration = Duration::from_secs(2 * 3600);
 const MIN_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Runs until this future is dropped. `setting` is `--auto-defrag-after`.
-pub async fn defragment(member: Member, setting: Option<Duration>) {
-    let after = setting.unwrap_or(DEFAULT_AFTER);
+/// Runs until this future is dropped. `after` is `--auto-defrag-after`.
+pub async fn defragment(member: Member, after: Duration) {
     if after.is_zero() {
         return;
     }
@@ -27,9 +24,6 @@ pub async fn defragment(member: Member, setting: Option<Duration>) {
     loop {
         // The jitter separates members that have both withdrawn.
         tokio::time::sleep(interval.mul_f64(0.5 + fastrand::f64())).await;
-        if setting.is_none() && !member.defragments_by_default() {
-            continue;
-        }
         let space = FileSpace::of(&member);
         let sample = Sample {
             at: Instant::now(),

@@ -92,7 +92,7 @@ async fn survey(member: &Member) -> Option<Limits> {
 fn usage_for_snapshot(member: &Member, size: u64) -> Option<u64> {
     let excess = member.store().copy_bytes().saturating_sub(size);
     Space::of(member)
-        .enforced()
+        .used()
         .checked_sub(excess)
         .filter(|usage| *usage > 0)
 }

@@ -8,7 +8,6 @@ use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::{AlarmType, CompactionRequest};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, refused};
-use quorate_server_config::NearQuota;
 use quorate_store::EtcdError;
 
 use super::limits::OthersLimits;
@@ -22,14 +21,13 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 const STEPS_PER_LIMIT: u64 = 32;
 
 /// Compacts until this future is dropped.
-pub async fn compact(member: Member, setting: NearQuota) {
+pub async fn compact(member: Member, keeps_all_history: bool) {
     let limits = OthersLimits::default();
-    if setting == NearQuota::Keep {
+    if keeps_all_history {
         return slow_snapshots::end(&member, &limits, || false).await;
     }
     let may_compact = || {
         member.node().is_leader()
-            && (setting != NearQuota::CompactIfNew || member.compacts_near_quota_by_default())
             // A standby's copy has no history, and ends in a compaction.
             && member.store().standby().1.copying_revision == 0
     };
@@ -53,7 +51,7 @@ async fn stay_below(member: &Member, limits: &OthersLimits, may_compact: impl Fn
         // The usage falls only when the rows are deleted, which a snapshot can delay for long.
         store.compaction_finished(store.compacted_revision()).await;
         let space = Space::of(member);
-        let (used, limits) = (space.enforced(), limits.with_own(space));
+        let (used, limits) = (space.used(), limits.with_own(space));
         let (quota, limit) = (limits.quota, limits.least());
         if used < limit - limit / 10 || !may_compact() {
             continue;

@@ -31,7 +31,7 @@ pub(super) async fn end(member: &Member, limits: &OthersLimits, may_compact: imp
             limits.with_own(space).quota,
             space.stored.saturating_sub(before),
         );
-        let runs_out = (growth > 0 && space.enforced() >= quota - quota / QUOTA_MARGIN_DIVISOR)
+        let runs_out = (growth > 0 && space.used() >= quota - quota / QUOTA_MARGIN_DIVISOR)
             || (growth >= MIN_GROWTH_ON_DISK && space.is_disk_full(true));
         if !runs_out || !store.is_compacting() {
             continue;

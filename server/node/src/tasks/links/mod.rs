@@ -15,7 +15,6 @@ use quorate_auth::Actor;
 use quorate_proto::v1;
 use quorate_registry::{Import, Registry, SourceId};
 use quorate_server_base::links::state::LinkState;
-use quorate_server_base::version;
 use quorate_server_catalog::links;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -114,9 +113,7 @@ async fn store_home(
     let change = || links::set_home(&member.catalog(), &import, &learned.borrow());
     loop {
         sleep(STORE_INTERVAL).await;
-        let may_store = member.node().is_leader()
-            && member.options().cluster_version.get() >= version::INSTALLATION;
-        if !may_store || change().is_none() {
+        if !member.node().is_leader() || change().is_none() {
             continue;
         }
         let mut turn = member.catalog_turn(None).await;

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -47,7 +46,7 @@ pub(crate) struct Parts {
     /// Who is there, as applied.
     pub(crate) rolls: watch::Receiver<Arc<Roll>>,
     /// How many members may be without a vote.
-    pub(crate) most_learners: AtomicUsize,
+    pub(crate) most_learners: usize,
     /// A member that has been silent for so long counts as away. Also how long a new leader may take.
     pub(crate) patience: Duration,
     pub(crate) answer_within: Duration,
@@ -63,11 +62,6 @@ struct Shared {
 pub(super) type Made = Result<u64, ProposeError>;
 
 impl Changer {
-    pub(crate) fn allow_learners(&self, count: usize) {
-        let max = &self.shared.parts.most_learners;
-        max.fetch_max(count, Ordering::Relaxed);
-    }
-
     pub(crate) fn new(parts: Parts) -> Self {
         let shared = Shared {
             parts,
@@ -211,7 +205,7 @@ impl Shared {
             roll,
             leader: self.parts.member_id,
             health: health.collect::<BTreeMap<_, _>>(),
-            most_learners: self.parts.most_learners.load(Ordering::Relaxed),
+            most_learners: self.parts.most_learners,
         }
     }
 

@@ -164,7 +164,7 @@ pub(super) fn recover(
             barrier: barrier.clone(),
             routing: routing.clone(),
             rolls: rolls.clone(),
-            most_learners: config.limits.learners.into(),
+            most_learners: config.limits.learners,
             patience: config.timing.patience(),
             answer_within: config.timing.answer,
         });

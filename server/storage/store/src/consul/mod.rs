@@ -29,15 +29,11 @@ use crate::catalog::Catalog;
 use crate::error::Stop;
 use crate::writing::Writing;
 
-/// This document exists once a row has had attributes. It raises the formats of the store and of its snapshots.
+/// This document exists once a row has had attributes. Members of release 0.5.0 choose their formats by it.
 const HAS_ATTRIBUTES: &str = "consul-attributes";
 
-pub(crate) fn has_attributes(catalog: &Catalog) -> bool {
-    catalog.get(HAS_ATTRIBUTES).is_some()
-}
-
 pub(crate) fn mark_attributes(catalog: &mut Catalog) {
-    if !has_attributes(catalog) {
+    if catalog.get(HAS_ATTRIBUTES).is_none() {
         catalog.advance_quietly(vec![(HAS_ATTRIBUTES.to_owned(), Some(Vec::new()))]);
     }
 }

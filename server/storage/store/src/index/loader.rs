@@ -12,7 +12,7 @@ use super::{Head, Index, value_bytes};
 use crate::error::{StoreFault, io_fault};
 use crate::record::Record;
 use crate::revision::Revision;
-use crate::space::RowBytes;
+use crate::space;
 
 /// The memory of a full batch. Tests use a few rows, so that they cross batches.
 const BATCH_BYTES: usize = if cfg!(test) { 2 << 10 } else { 4 << 20 };
@@ -23,7 +23,7 @@ pub(crate) struct Loader {
     batch: Batch,
     /// Returns the index with all earlier batches.
     inserting: Option<JoinHandle<Index>>,
-    row_bytes: RowBytes,
+    row_bytes: u64,
 }
 
 #[derive(Default)]
@@ -36,7 +36,7 @@ struct Batch {
 impl Loader {
     /// Adds a row that is newer than all others.
     pub(crate) fn add(&mut self, revision: Revision, row: &[u8]) -> Result<(), StoreFault> {
-        self.row_bytes += RowBytes::of(row.len());
+        self.row_bytes += space::row_bytes(row.len());
         let record = Record::decode(row)?;
         let head = match record {
             Record::Put {
@@ -68,7 +68,7 @@ impl Loader {
     }
 
     /// The index, and the size of all rows.
-    pub(crate) fn finish(mut self) -> (Index, RowBytes) {
+    pub(crate) fn finish(mut self) -> (Index, u64) {
         let index = self.inserted();
         (self.batch.insert_into(index), self.row_bytes)
     }

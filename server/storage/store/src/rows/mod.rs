@@ -1,8 +1,8 @@
 //! The history on the disk: one [record](crate::record) for each revision and sub-revision.
 //!
-//! redb rounds a value's page up to a power of two, so from cluster version 6 rows are packed into blocks (`block`).
-//! Earlier rows stay single values until a compaction or a defragmentation, and are older than all packed ones.
-//! `read` and `write` serve both tables.
+//! redb rounds a value's page up to a power of two, so rows are packed into blocks (`block`).
+//! Rows of store formats 1 to 4 stay single values until a compaction or a defragmentation, and are older than all packed ones.
+//! Reads and deletes serve both tables.
 
 mod block;
 mod read;
@@ -17,9 +17,6 @@ pub(crate) use self::read::{Cursor, Row, Rows};
 pub(crate) use self::write::{PushRow, Removed, append, remove};
 use crate::error::{StoreFault, disk};
 use crate::revision::{Revision, RowKey};
-
-/// The first cluster version whose members pack rows.
-pub(crate) const PACKED_VERSION: u32 = 6;
 
 /// Rows that are not packed.
 pub(crate) const ROWS: TableDefinition<'static, &'static RowKey, &'static [u8]> =

@@ -4,15 +4,28 @@ use std::ops::Bound;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use redb::backends::InMemoryBackend;
-use redb::{Database, ReadableDatabase, ReadableTableMetadata};
+use redb::{Database, ReadableDatabase, ReadableTableMetadata, WriteTransaction};
 
 use super::*;
-use crate::space::RowBytes;
+use crate::space;
 
 fn database() -> Database {
     Database::builder()
         .create_with_backend(InMemoryBackend::new())
         .unwrap()
+}
+
+/// Appends single rows, as store formats 1 to 4 have them.
+fn append_single(
+    txn: &WriteTransaction,
+    write: impl FnOnce(&mut PushRow<'_>) -> Result<(), StoreFault>,
+) -> Result<(), StoreFault> {
+    let mut rows = txn.open_table(ROWS).unwrap();
+    write(&mut |at, row| {
+        rows.insert(&at.row_key(), row)
+            .map(drop)
+            .map_err(disk("test"))
+    })
 }
 
 /// Lengths around those of whole blocks, too.
@@ -33,16 +46,19 @@ proptest! {
     fn both_tables_together_behave_as_a_map(rounds in prop::collection::vec(round(), 1..8)) {
         let (db, mut model, mut at) = (database(), BTreeMap::new(), Revision::new(1, 0));
         let pattern = Vec::from_iter((0..81_000).map(|number| (number % 251) as u8));
+        let mut is_packed = false;
         for (may_pack, added, mask, max_bytes) in rounds {
             let txn = db.begin_write()?;
-            append(&txn, may_pack, |push| {
+            let write = |push: &mut PushRow<'_>| {
                 added.iter().try_for_each(|&(distance, length)| {
                     at = Revision::new(at.main + distance, if distance == 0 { at.sub + 1 } else { 0 });
                     let row = &pattern[model.len()..][..length];
                     model.insert(at, row);
                     push(at, row)
                 })
-            })?;
+            };
+            is_packed |= may_pack;
+            if is_packed { append(&txn, write)? } else { append_single(&txn, write)? }
             let chosen = (0..).zip(model.keys()).filter(|(place, _)| mask.rotate_right(*place) & 1 == 1);
             let chosen = Vec::from_iter(chosen.map(|(_, revision)| *revision));
             let removed = remove(&txn, &chosen, max_bytes)?;
@@ -50,9 +66,9 @@ proptest! {
             prop_assert!(removed.count == chosen.len() || removed.replaced >= max_bytes);
             prop_assert!(removed.replaced < max_bytes + 100_000);
 
-            let (rows, mut bytes) = (Rows::open(&db.begin_read()?)?, RowBytes::default());
+            let (rows, mut bytes) = (Rows::open(&db.begin_read()?)?, 0);
             for revision in &chosen[..removed.count] {
-                bytes += RowBytes::of(model.remove(revision).unwrap().len());
+                bytes += space::row_bytes(model.remove(revision).unwrap().len());
                 prop_assert!(rows.get(*revision, &mut Cursor::default())?.is_none());
             }
             prop_assert_eq!(removed.bytes, bytes);
@@ -77,31 +93,24 @@ proptest! {
 #[test]
 fn rows_of_every_size_take_what_is_counted() {
     for length in [200, 1_400, 2_100, 4_200, 6_000, 17_000, 66_000] {
-        for may_pack in [false, true] {
-            let (db, row, mut counted) = (database(), vec![7; length], RowBytes::default());
-            let txn = db.begin_write().unwrap();
-            let revisions = Vec::from_iter(1..(2 << 20) / length as i64);
-            for some in revisions.chunks(revisions.len() / 5) {
-                let written = append(&txn, may_pack, |push| {
-                    some.iter().try_for_each(|main| {
-                        counted += RowBytes::of(length);
-                        push(Revision::new(*main, 0), &row)
-                    })
-                });
-                written.unwrap();
-            }
-            let (table, counted) = if may_pack {
-                (BLOCKS, counted.packed)
-            } else {
-                (ROWS, counted.single)
-            };
-            let stats = txn.open_table(table).unwrap().stats().unwrap();
-            let taken = stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
-            assert!(
-                taken.abs_diff(counted) < counted / 50,
-                "{length}, {may_pack}: {taken} for {counted}"
-            );
+        let (db, row, mut counted) = (database(), vec![7; length], 0);
+        let txn = db.begin_write().unwrap();
+        let revisions = Vec::from_iter(1..(2 << 20) / length as i64);
+        for some in revisions.chunks(revisions.len() / 5) {
+            let written = append(&txn, |push| {
+                some.iter().try_for_each(|main| {
+                    counted += space::row_bytes(length);
+                    push(Revision::new(*main, 0), &row)
+                })
+            });
+            written.unwrap();
         }
+        let stats = txn.open_table(BLOCKS).unwrap().stats().unwrap();
+        let taken = stats.stored_bytes() + stats.metadata_bytes() + stats.fragmented_bytes();
+        assert!(
+            taken.abs_diff(counted) < counted / 50,
+            "{length}: {taken} for {counted}"
+        );
     }
 }
 
@@ -109,7 +118,7 @@ fn rows_of_every_size_take_what_is_counted() {
 fn a_missing_block_is_damage_and_no_shorter_row() {
     let (db, revision) = (database(), Revision::new(2, 0));
     let txn = db.begin_write().unwrap();
-    append(&txn, true, |push| push(revision, &vec![7; 50_000])).unwrap();
+    append(&txn, |push| push(revision, &vec![7; 50_000])).unwrap();
     for missing in [Revision::new(1, 0), Revision::new(3, 0)] {
         assert!(matches!(
             remove(&txn, &[missing], 1),

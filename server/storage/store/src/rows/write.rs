@@ -2,41 +2,25 @@
 
 use std::ops::Bound;
 
-use redb::{ReadableTable, ReadableTableMetadata, Table, WriteTransaction};
+use redb::{ReadableTable, Table, WriteTransaction};
 
 use super::block::{BlockKey, FULL_BLOCK, Fragments, Packer, first_key};
 use super::{BLOCKS, ROWS, last_single};
 use crate::error::{StoreFault, disk};
-use crate::revision::{Revision, RowKey};
-use crate::space::RowBytes;
-use crate::tables::{self, META, SCHEMA_WITH_BLOCKS};
+use crate::revision::Revision;
+use crate::space;
 
 const ACTION: &str = "writing the rows";
 
 /// Takes rows, in the order of their revisions.
 pub(crate) type PushRow<'a> = dyn FnMut(Revision, &[u8]) -> Result<(), StoreFault> + 'a;
 
-/// Adds the rows that `write` pushes after all others. They are packed if `may_pack`, or if others are.
+/// Adds the rows that `write` pushes after all others.
 pub(crate) fn append<R>(
     txn: &WriteTransaction,
-    may_pack: bool,
     write: impl FnOnce(&mut PushRow<'_>) -> Result<R, StoreFault>,
 ) -> Result<R, StoreFault> {
     let mut blocks = txn.open_table(BLOCKS).map_err(disk(ACTION))?;
-    if !may_pack && blocks.is_empty().map_err(disk(ACTION))? {
-        let mut rows = txn.open_table(ROWS).map_err(disk(ACTION))?;
-        let mut end = rows
-            .upper_bound_mut(Bound::<&RowKey>::Unbounded)
-            .map_err(disk(ACTION))?;
-        let written =
-            write(&mut |at, row| end.insert_before(&at.row_key(), row).map_err(disk(ACTION)))?;
-        end.close().map_err(disk(ACTION))?;
-        return Ok(written);
-    }
-    tables::raise_schema(
-        &mut txn.open_table(META).map_err(disk(ACTION))?,
-        SCHEMA_WITH_BLOCKS,
-    )?;
     // The last block is rarely full.
     let last = blocks
         .pop_last()
@@ -65,7 +49,7 @@ pub(crate) fn append<R>(
 pub(crate) struct Removed {
     /// How many of the first revisions are done.
     pub(crate) count: usize,
-    pub(crate) bytes: RowBytes,
+    pub(crate) bytes: u64,
     /// The bytes of the pages that were replaced, about.
     pub(crate) replaced: usize,
 }
@@ -86,7 +70,7 @@ pub(crate) fn remove(
             let row = rows.remove(&revision.row_key()).map_err(disk(ACTION))?;
             let length = row.ok_or_else(|| revision.missing())?.value().len();
             removed.count += 1;
-            removed.bytes += RowBytes::of(length);
+            removed.bytes += space::row_bytes(length);
             // Small rows may each be in another page.
             removed.replaced += length.max(1 << 10);
         } else {
@@ -131,7 +115,7 @@ fn repack(
                 deleted += bytes.len();
                 if fragment.rest == 0 {
                     removed.count += 1;
-                    removed.bytes += RowBytes::of(std::mem::take(&mut deleted));
+                    removed.bytes += space::row_bytes(std::mem::take(&mut deleted));
                 }
             } else {
                 kept.extend_from_slice(bytes);

@@ -1,7 +1,7 @@
 //! The checksum that ends a snapshot.
 //!
 //! etcd's tools expect SHA-256 of a file. Without the processor's SHA extensions, that limits the speed of a transfer. So
-//! members use XXH3 between them from cluster version 6, which the head announces.
+//! members use XXH3 between them, which the head announces.
 
 use quorate_proto::snapshot::Head;
 use sha2::{Digest, Sha256};

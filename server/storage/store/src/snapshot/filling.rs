@@ -57,7 +57,7 @@ impl Filling {
                     };
                     Ok((lease.id, row))
                 })),
-            Kind::Rows(rows) => self.draft.append(&self.catalog, |push| {
+            Kind::Rows(rows) => self.draft.append(|push| {
                 for row in &rows.rows {
                     push(Revision::new(row.main, row.sub), &row.record)?;
                 }

@@ -3,19 +3,18 @@
 use prost::Message;
 use quorate_proto::snapshot::Head;
 
-use super::{FORMAT_WITH_LARGE_HEAD, LARGEST_PART, PIECE};
+use super::{LARGEST_PART, PIECE};
 
 /// More than a part takes besides its content.
 const FRAMING: usize = 16;
 
-/// The parts to write. A head that fits stays whole, so that older releases can read it.
+/// The parts to write. A head that fits stays whole.
 pub(super) fn split(mut head: Head) -> Vec<Head> {
     if head.encoded_len() + FRAMING <= LARGEST_PART {
         return vec![head];
     }
     let documents = std::mem::take(&mut head.catalog);
     let (mut parts, mut bytes) = (Vec::new(), 0);
-    head.format = head.format.max(FORMAT_WITH_LARGE_HEAD);
     for document in documents {
         if bytes >= PIECE {
             head.continues = true;

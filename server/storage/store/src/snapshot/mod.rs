@@ -43,18 +43,8 @@ pub use source::replay::Replay;
 
 /// What a snapshot begins with.
 const MAGIC: &[u8; 8] = b"quorsnap";
-/// The newest format this version reads.
-const FORMAT: u32 = FORMAT_WITH_ATTRIBUTES;
-/// The format in which a row may have Consul's attributes.
-const FORMAT_WITH_ATTRIBUTES: u32 = 6;
-/// The format of a head that exceeds a part, which older releases cannot read.
-const FORMAT_WITH_LARGE_HEAD: u32 = 5;
-/// The format of a standby, which older releases would write to.
-const FORMAT_OF_STANDBY: u32 = 4;
-/// The format with users or roles, which older releases would not enforce.
-const FORMAT_WITH_AUTH: u32 = 3;
-/// The format of all other snapshots.
-const FORMAT_WITHOUT_AUTH: u32 = 2;
+/// The format that this version writes, and the newest that it reads. Each older one is a subset.
+const FORMAT: u32 = 6;
 /// What is before the checksum is a multiple of it.
 const BLOCK: usize = 512;
 /// The length of the checksum.

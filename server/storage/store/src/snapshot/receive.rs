@@ -16,7 +16,6 @@ use crate::lease_table::LeaseTable;
 use crate::memtable::Layers;
 use crate::recovery::load_leases;
 use crate::revision::Revision;
-use crate::space::RowBytes;
 use crate::store::Store;
 use crate::tables::Standing;
 use crate::view::View;
@@ -35,7 +34,7 @@ pub struct Received {
     draft: Draft,
     standing: Standing,
     index: Index,
-    row_bytes: RowBytes,
+    row_bytes: u64,
     leases: LeaseTable,
 }
 
@@ -118,7 +117,7 @@ impl Store {
 }
 
 impl Incoming {
-    /// An upper bound of the disk space that the state takes. `None` until the head has come, and 0 from an older release.
+    /// An upper bound of the disk space that the state takes. `None` until the head has come.
     #[must_use]
     pub fn disk_bytes(&self) -> Option<u64> {
         Some(self.parser.head()?.place.as_ref()?.disk_bytes)

@@ -21,10 +21,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::checksum::Checksum;
 use super::etcd::Export;
-use super::{
-    BLOCK, FORMAT_OF_STANDBY, FORMAT_WITH_ATTRIBUTES, FORMAT_WITH_AUTH, FORMAT_WITHOUT_AUTH,
-    LEASES_PER_PART, MAGIC, PIECE, large_head,
-};
+use super::{BLOCK, FORMAT, LEASES_PER_PART, MAGIC, PIECE, large_head};
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::hash;
 use crate::holds::CompactionHold;
@@ -164,8 +161,7 @@ impl SnapshotSource {
                 Kind::Head(mut head) => {
                     if let Some(place) = &mut head.place {
                         place.disk_bytes = self.store.copy_bytes();
-                        place.has_xxh3_checksum =
-                            self.store.shared.view().standing.catalog.packs_rows();
+                        place.has_xxh3_checksum = true;
                     }
                     self.checksum.choose(&head);
                     for head in large_head::split(head) {
@@ -278,15 +274,7 @@ fn beginning(view: &View, keys: u64, receiver: Receiver) -> Result<(u64, Vec<Kin
     let standing = view.standing.clone();
     let is_for_member = receiver == Receiver::Member;
     let head = Head {
-        format: if crate::consul::has_attributes(&standing.catalog) {
-            FORMAT_WITH_ATTRIBUTES
-        } else if standing.catalog.is_standby() {
-            FORMAT_OF_STANDBY
-        } else if standing.catalog.auth().is_configured() {
-            FORMAT_WITH_AUTH
-        } else {
-            FORMAT_WITHOUT_AUTH
-        },
+        format: FORMAT,
         revision: standing.revision,
         compacted_revision: standing.compacted,
         proposed_at_ms: standing.proposed_at_ms,

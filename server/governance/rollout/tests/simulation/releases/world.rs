@@ -633,7 +633,7 @@ impl World<'_> {
             min_calls: self.scenario.min_calls,
             ..ConfigPlan::default()
         };
-        let rollout = releases::start(&document(), NEW, (&plan, None), true, &Signature::default());
+        let rollout = releases::start(&document(), NEW, (&plan, None), &Signature::default());
         let listeners = self.census().listeners;
         releases::begin_release(&mut self.release, rollout.unwrap(), false, &listeners);
         self.time_step();

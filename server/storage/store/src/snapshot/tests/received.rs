@@ -256,36 +256,25 @@ fn a_save_ends_where_another_state_takes_the_place() {
 }
 
 #[test]
-fn members_use_xxh3_from_cluster_version_6_and_files_never() {
-    use prost::Message as _;
-    use quorate_proto::log::{Amendment, Document};
+fn members_use_xxh3_and_files_sha256() {
     use sha2::{Digest as _, Sha256};
 
     let has_sha256 = |bytes: &[u8]| {
         let (content, checksum) = bytes.split_at(bytes.len() - CHECKSUM);
         Sha256::digest(content)[..] == *checksum
     };
-    for version in [5_u32, 6] {
-        let (from, to) = (Fixture::new(), Fixture::new());
-        let name = crate::kinds::CLUSTER_VERSION.to_owned();
-        let content = version.encode_to_vec();
-        let amendment = Amendment {
-            put: vec![Document { name, content }],
-            ..Amendment::default()
-        };
-        from.apply(Op::Amend(amendment)).unwrap();
-        from.put("a", "b");
-        let mut backup = from.store.snapshot_for_replay().unwrap().0;
-        assert!(has_sha256(&backup.next_piece().unwrap().unwrap()));
-        let sent = pieces(&from.store);
-        assert_eq!(has_sha256(&sent[0]), version == 5);
-        receive(&to.store, &sent).unwrap();
-        // Only the checksum covers the writer's name and the padding.
-        let name = sent[0].windows(8).position(|text| text == b"quorate ");
-        for at in [name.unwrap(), sent[0].len() - CHECKSUM - 1] {
-            let mut damaged = sent.clone();
-            damaged[0][at] ^= 1;
-            assert!(receive(&to.store, &damaged).is_err());
-        }
+    let (from, to) = (Fixture::new(), Fixture::new());
+    from.put("a", "b");
+    let mut backup = from.store.snapshot_for_replay().unwrap().0;
+    assert!(has_sha256(&backup.next_piece().unwrap().unwrap()));
+    let sent = pieces(&from.store);
+    assert!(!has_sha256(&sent[0]));
+    receive(&to.store, &sent).unwrap();
+    // Only the checksum covers the writer's name and the padding.
+    let name = sent[0].windows(8).position(|text| text == b"quorate ");
+    for at in [name.unwrap(), sent[0].len() - CHECKSUM - 1] {
+        let mut damaged = sent.clone();
+        damaged[0][at] ^= 1;
+        assert!(receive(&to.store, &damaged).is_err());
     }
 }

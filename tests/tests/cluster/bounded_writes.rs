@@ -1,18 +1,12 @@
-//! The cluster version, and the bound on responses of writes that it brings.
+//! The bound on the responses of writes.
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, RequestOp, TxnRequest};
-use quorate_tests::cluster::{Cluster, eventually, until};
-use quorate_tests::server::Server;
+use quorate_tests::cluster::{Cluster, eventually};
 
 use crate::cluster::{get, kv, put};
-
-async fn version(member: &Server) -> Result<u64> {
-    let rows = member.command("cluster-version").await?;
-    rows[0]["cluster_version"].as_u64().context("no version")
-}
 
 /// Writes a key, and reads all of `data/` so many times.
 fn write_and_read(key: &str, times: usize) -> TxnRequest {
@@ -32,19 +26,16 @@ fn write_and_read(key: &str, times: usize) -> TxnRequest {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> Result<()> {
+async fn every_member_rejects_a_write_by_the_limit_of_the_one_that_took_it() -> Result<()> {
     let flags = ["--election-timeout", "2s", "--max-answer-size", "1MiB"];
-    let mut cluster =
-        Cluster::start_with(1, &[&flags[..], &["--max-cluster-version", "1"]].concat())?;
+    let mut cluster = Cluster::start_with(1, &flags)?;
     cluster.leader().await?;
     // Its own limit is the default, yet it must reject the same writes.
     cluster.join(&flags[..2])?;
     cluster.join(&flags)?;
-    let [held, lenient, strict] = cluster.members() else {
-        anyhow::bail!("not three members");
-    };
+    let first = &cluster.members()[0];
     eventually(async || {
-        let members = held.command("member list").await?;
+        let members = first.command("member list").await?;
         // The third is listed as the leader.
         ensure!(members.to_string().matches("\"voter\"").count() == 2);
         Ok(())
@@ -52,27 +43,10 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
     .await?;
     for number in 0..3 {
         let value = "x".repeat(200_000);
-        kv(held)
+        kv(first)
             .await?
             .put(put(&format!("data/{number}"), &value))
             .await?;
-    }
-    let is_held = |member: &Server| member.log().contains("holds it with --max-cluster-version");
-    until("held", async || cluster.members().iter().any(is_held)).await;
-    ensure!(version(lenient).await? == 1);
-    kv(strict).await?.txn(write_and_read("before", 2)).await?;
-
-    cluster.member(0).terminate()?;
-    cluster
-        .member(0)
-        .set_flags(&[&flags[..], &["--name", "m0"]].concat());
-    cluster.member(0).restart()?;
-    for member in cluster.members() {
-        eventually(async || {
-            ensure!(version(member).await? == 8);
-            Ok(())
-        })
-        .await?;
     }
     cluster.leader().await?;
     let strict = kv(&cluster.members()[2]).await?;
@@ -106,12 +80,7 @@ async fn one_member_holds_the_version_and_writes_are_bounded_once_it_rises() -> 
             .contains("too large")
     );
     for member in cluster.members() {
-        for (key, exists) in [
-            ("before", true),
-            ("after", false),
-            ("c7", true),
-            ("data/0", true),
-        ] {
+        for (key, exists) in [("after", false), ("c7", true), ("data/0", true)] {
             ensure!(get(member, key).await?.is_some() == exists, "{key}");
         }
     }
