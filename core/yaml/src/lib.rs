@@ -67,15 +67,6 @@ pub enum Repeats {
     LastWins,
 }
 
-/// The content of a text.
-#[derive(Debug)]
-pub struct Loaded {
-    /// The root of each document.
-    pub documents: Vec<Node>,
-    /// Whether the strict parser rejects the text.
-    pub needs_libyaml: bool,
-}
-
 /// The reason why a text is rejected, and its place.
 #[derive(Debug)]
 pub struct Error {
@@ -127,23 +118,19 @@ impl Why {
     }
 }
 
-/// Reads a text with the first parser that accepts it.
+/// Reads the root of each of a text's documents, with the first parser that accepts it.
 ///
 /// # Errors
 /// A limit, or the mistake of the parser that has read further.
-pub fn load(text: &str, rules: &Rules) -> Result<Loaded, Error> {
-    let loaded = |documents, needs_libyaml| Loaded {
-        documents,
-        needs_libyaml,
-    };
+pub fn load(text: &str, rules: &Rules) -> Result<Vec<Node>, Error> {
     let first = match strict::load(text, rules) {
-        Ok(documents) => return Ok(loaded(documents, false)),
+        Ok(documents) => return Ok(documents),
         // The choice of the parser must not depend on the limits, since a stored text is read with fewer.
         Err(error) if matches!(error.why, Why::Exceeds(_)) => return Err(error),
         Err(error) => error,
     };
     match libyaml::load(text, rules) {
-        Ok(documents) => Ok(loaded(documents, true)),
+        Ok(documents) => Ok(documents),
         Err(second) if second.line > first.line => Err(second),
         Err(_) => Err(first),
     }

@@ -40,12 +40,8 @@ pub enum Kind {
     MessageTooLarge,
     Stopped,
     ReadOnly,
-    /// The request needs a higher cluster version.
-    ClusterVersion,
     /// The port accepts only TLS.
     TlsRequired,
-    /// The server's release does not know the kind of a probe.
-    UnknownProbe,
     /// etcd reports it without a code.
     UnknownMethod,
     Other,

@@ -20,14 +20,12 @@ const STALE: &str = "quorate-stale";
 const RETRY_AFTER_MS: u32 = 100;
 
 /// The kinds whose text varies, each with a part that does not.
-const PARTIAL_TEXTS: [(Kind, &str); 6] = [
+const PARTIAL_TEXTS: [(Kind, &str); 4] = [
     (Kind::TimedOut, "etcdserver: request timed out"),
     // The first is in our text and in grpc-go's, the second in tonic's.
     (Kind::MessageTooLarge, "larger than max"),
     (Kind::MessageTooLarge, "message length too large"),
-    (Kind::ClusterVersion, "need cluster version"),
     (Kind::TlsRequired, quorate_tls::TLS_REQUIRED),
-    (Kind::UnknownProbe, "the probe has no kind"),
 ];
 
 fn whole_texts() -> impl Iterator<Item = (Kind, &'static str)> {
@@ -168,10 +166,6 @@ mod tests {
             (
                 "grpc: received message larger than max (9 vs. 8)",
                 Kind::MessageTooLarge,
-            ),
-            (
-                "standby clusters need cluster version 4",
-                Kind::ClusterVersion,
             ),
             ("there is no key \"etcdserver: no leader\"", Kind::Other),
         ] {

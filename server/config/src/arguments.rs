@@ -8,7 +8,6 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
-use quorate_protocol_rules::Rules;
 use quorate_types::input;
 
 use super::FrontEndSettings;
@@ -249,12 +248,6 @@ settings! {
     #[arg(long, env = "QUORATE_MAX_CLUSTER_VERSION", value_name = "N", value_parser = cluster_version,
           help_heading = "Cluster", hide_env_values = true)]
     max_cluster_version: u32,
-
-    /// Behaviour of Consul's and Nacos's APIs where earlier releases differed from those servers. Use the same value on
-    /// every member. An edge node needs it only until it has joined [default: current; legacy in a cluster that began below cluster version 6]
-    #[arg(long, env = "QUORATE_PROTOCOL_RULES", value_name = "RULES", value_enum,
-          help_heading = "Cluster", hide_env_values = true)]
-    protocol_rules: Rules,
 
     /// While this member is the leader, serve linearizable reads under a leader lease instead of confirming each
     /// with a quorum. Faster, but a read can be stale if the machine is suspended or its clock runs 30% slower than

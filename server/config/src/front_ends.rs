@@ -26,8 +26,6 @@ pub struct FrontEndPort {
     pub purpose: &'static str,
     pub flag: &'static str,
     pub addresses: Vec<ListenAddress>,
-    /// Whether `--protocol-rules` changes the port's responses.
-    pub has_protocol_rules: bool,
 }
 
 impl FrontEndSettings {

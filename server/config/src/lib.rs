@@ -132,8 +132,6 @@ pub struct Config {
     pub is_staging: bool,
     pub staging_allow: Vec<OutsideSetting>,
     pub max_cluster_version: u32,
-    /// `None`: the cluster's default.
-    pub protocol_rules: Option<quorate_protocol_rules::Rules>,
     /// How much history is kept; `None`: no compaction on a schedule.
     pub auto_compaction: Option<Retention>,
     /// Whether history stays even if it fills the quota or the disk.
@@ -306,7 +304,6 @@ impl Config {
             watch_progress_interval: settings
                 .watch_progress_interval
                 .map_or(Duration::from_secs(600), |period| period.0),
-            protocol_rules: settings.protocol_rules,
             max_cluster_version: settings.max_cluster_version.unwrap_or(u32::MAX),
             corruption_check_interval: settings
                 .corruption_check_interval

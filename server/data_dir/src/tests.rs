@@ -193,7 +193,7 @@ fn a_failed_restore_leaves_nothing() {
 fn a_recorded_cluster_version_keeps_the_origin_and_a_newer_one_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let first = DataDir::open(root.path(), || Ok(Identity::joined(7, None))).unwrap();
-    assert_eq!(first.identity().cluster_version(), 1);
+    assert_eq!(first.identity().cluster_version(), 0);
     first.record_cluster_version(2).unwrap();
     drop(first);
 

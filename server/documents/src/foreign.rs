@@ -37,24 +37,9 @@ pub fn mistake(format: ConfigFormat, content: &str, rules: ConfigRules) -> Optio
         .next()
 }
 
-/// Whether it is several YAML documents that cannot be sections: by these rules, or by their values.
-pub fn is_only_text(content: &str, rules: ConfigRules) -> bool {
-    content.contains("\n---")
-        && content.len() <= MAX_CONTENT_BYTES
-        && !is_valid(ConfigFormat::Yaml, content, rules)
-        && content
-            .split("\n---")
-            .all(|part| yaml_value(part).is_some())
-}
-
 /// Parses one YAML document into a JSON value.
 pub fn yaml_value(content: &str) -> Option<Value> {
     serde_json::to_value(parse(yaml(content)).ok()?.first()?).ok()
-}
-
-/// Whether it is YAML that members of cluster version 7 cannot read.
-pub fn needs_libyaml(content: &str) -> bool {
-    yaml(content).needs_libyaml()
 }
 
 fn yaml(content: &str) -> Text<'_> {

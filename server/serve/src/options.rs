@@ -68,9 +68,6 @@ pub(super) fn member_options(
         max_answer_bytes: config.max_answer_bytes,
         cluster_version: ClusterVersion::new(data_dir.identity().cluster_version()),
         max_cluster_version: config.max_cluster_version,
-        protocol_rules: config.protocol_rules,
-        uses_protocol_rules: (config.front_end_ports.iter())
-            .any(|port| port.has_protocol_rules && !port.addresses.is_empty()),
     }
 }
 

@@ -356,15 +356,6 @@ impl Permitted {
         all.is_ok_and(|all| all.iter().all(|member| member.support.is_some()))
     }
 
-    pub fn cluster_version(&self) -> u32 {
-        self.site.cluster_version()
-    }
-
-    /// Fails unless the cluster has at least this version. `feature` is a plural noun for the message.
-    pub async fn require_version(&self, version: u32, feature: &str) -> Result<(), ServiceError> {
-        self.site.member()?.require_version(version, feature).await
-    }
-
     /// Whether this server has not been able to compare its view of a service with a replica lately.
     pub fn has_stale_view(&self, service: &ServiceKey) -> bool {
         self.site.registry().is_stale(service)

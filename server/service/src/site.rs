@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use quorate_protocol_rules::Rules;
 use quorate_registry::Registry;
 use quorate_server_node::edge::Edge;
 use quorate_server_node::host::Network;
@@ -24,20 +23,6 @@ pub(crate) enum Site {
 }
 
 impl Service {
-    /// The member's `--protocol-rules`, or else the cluster's default.
-    pub fn protocol_rules(&self) -> Rules {
-        match self.site() {
-            Site::Member(admin, _) => admin.member.protocol_rules(),
-            Site::Edge(edge, _) => {
-                let status = edge.status.borrow();
-                Rules::from_wire(
-                    status.has_current_protocol_rules,
-                    status.has_exact_protocol_rules,
-                )
-            }
-        }
-    }
-
     /// Counts a call for `quorate doctor`. The route must have no secret. An edge node forwards such calls to a member.
     pub fn count_unserved(&self, api: &'static str, route: &str) {
         if let Ok(member) = self.site().member() {
@@ -107,13 +92,6 @@ impl Site {
         match self {
             Self::Member(admin, _) => admin.member.has_leader(),
             Self::Edge(edge, _) => edge.status.borrow().has_leader,
-        }
-    }
-
-    pub(crate) fn cluster_version(&self) -> u32 {
-        match self {
-            Self::Member(admin, _) => admin.member.options().cluster_version.get(),
-            Self::Edge(edge, _) => edge.status.borrow().cluster_version,
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) fn load(text: &str) -> Result<Loaded, Problem> {
     let text = prepare(text)?;
     let all = quorate_yaml::load(&text, &RULES).map_err(|error| described(&error, &text))?;
     // As after a final `---`.
-    let mut roots = all.documents.iter().filter(|root| !is_null(root));
+    let mut roots = all.iter().filter(|root| !is_null(root));
     let fix = "start with \"service: NAME\"";
     let root = (roots.next()).ok_or_else(|| at(1, "the document is empty", fix))?;
     if let Some(second) = roots.next() {

@@ -40,7 +40,7 @@ impl File {
             .map_err(|error| format!("{}: line {}: {}", path.display(), error.line, error.why))?;
         Ok(Self {
             path,
-            root: loaded.documents.first().map_or(Yaml::Null, typed),
+            root: loaded.first().map_or(Yaml::Null, typed),
         })
     }
 

@@ -188,8 +188,8 @@ pub(super) fn write(
         let room = MAX_HISTORY_PER_POLICY - usize::from(old.is_some());
         if let Some(mut old) = old {
             (old.split, old.split_revision) = (None, 0);
-                            old.dropped_splits
-                    .extend(dropped_splits(catalog, records, scope));
+            old.dropped_splits
+                .extend(dropped_splits(catalog, records, scope));
             amendment
                 .put
                 .push(document(history_name(old.revision, &id), &old));

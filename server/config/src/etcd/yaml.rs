@@ -38,7 +38,7 @@ pub(super) fn load(text: &str) -> Result<Node, String> {
         ),
         why => format!("line {}: {why}", error.line),
     })?;
-    loaded.documents.first().map_or(Ok(Node::Null), convert)
+    loaded.first().map_or(Ok(Node::Null), convert)
 }
 
 fn convert(node: &quorate_yaml::Node) -> Result<Node, String> {

@@ -67,18 +67,8 @@ impl Schema {
         }
     }
 
-    /// Whether a schema's text is YAML that members of cluster version 7 cannot read.
-    pub fn needs_libyaml(content: &str) -> bool {
-        Self::text(content).needs_libyaml()
-    }
-
     pub fn is_recursive(&self) -> bool {
         self.parts.is_recursive()
-    }
-
-    /// Whether it has a pattern that members of cluster version 6 cannot compile.
-    pub fn has_large_pattern(&self) -> bool {
-        self.parts.has_large_pattern
     }
 
     /// The first violations, by line.

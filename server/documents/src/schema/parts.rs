@@ -24,7 +24,6 @@ pub(super) struct Parts {
     pub(super) assertions: Schemas,
     /// From draft 2020-12 on, the items that `contains` matches count as evaluated.
     pub(super) draft: u32,
-    pub(super) has_large_pattern: bool,
 }
 
 /// A subschema. Its fields are named after the keywords of draft 2020-12.
@@ -109,7 +108,6 @@ impl Parts {
                 all: vec![Part::default(), Part::default()],
                 assertions: Schemas::new(),
                 draft: draft.map_or(2020, |(_, number)| *number),
-                has_large_pattern: false,
             },
             ids: HashMap::new(),
             unread: Vec::new(),
@@ -122,7 +120,6 @@ impl Parts {
             let part = reader.part(id, value);
             reader.parts.all[id] = part.map_err(|why| format!("at {}: {why}", reader.path))?;
         }
-        reader.parts.has_large_pattern = reader.patterns.has_large;
         Ok(reader.parts)
     }
 

@@ -22,8 +22,6 @@ pub(super) struct Patterns {
     bytes: usize,
     /// The bytes of all that were ever compiled, as a measure of the work.
     pub(super) work: usize,
-    /// Whether a pattern was too large for the lazy DFA.
-    pub(super) has_large: bool,
 }
 
 impl Patterns {
@@ -63,7 +61,6 @@ impl Patterns {
             return Ok(regex);
         }
         // A DFA also needs the reversed automaton, in which a Unicode class is several times as large.
-        self.has_large = true;
         let forward_only = Regex::config().hybrid(false).dfa(false);
         let built = Regex::builder().configure(forward_only).build(&translated);
         built.map_err(|error| {

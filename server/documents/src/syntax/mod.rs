@@ -87,12 +87,6 @@ impl<'a> Text<'a> {
         self.content.trim_start_matches('\u{feff}')
     }
 
-    /// Whether it is YAML that only libyaml accepts. Members of cluster version 7 cannot read that.
-    pub(crate) fn needs_libyaml(&self) -> bool {
-        self.format == ConfigFormat::Yaml
-            && yaml::load(self).is_ok_and(|loaded| loaded.needs_libyaml)
-    }
-
     pub(crate) fn has_sections(&self) -> bool {
         self.rules != ConfigRules::Legacy
             && matches!(self.format, ConfigFormat::Yaml | ConfigFormat::Properties)

@@ -1,6 +1,6 @@
 //! YAML, with anchors and the merge key `<<`. Scalars have the types of YAML 1.2.
 
-use quorate_yaml::{Error, Limit, Loaded, Rules, Style, Why, Yaml};
+use quorate_yaml::{Error, Limit, Rules, Style, Why, Yaml};
 
 use super::{MAX_NODES, Source, Text, json_real, repeated, too_deep, too_many_nodes};
 use crate::tree::{Kind, MAX_DEPTH, Map, Node, Problem, Quotes};
@@ -8,7 +8,7 @@ use crate::tree::{Kind, MAX_DEPTH, Map, Node, Problem, Quotes};
 /// Maximum total size of the values that anchors and aliases copy. A few lines can otherwise stand for gigabytes.
 const MAX_COPIED_BYTES: usize = 16 << 20;
 
-pub(super) fn load(given: &Text<'_>) -> Result<Loaded, Error> {
+fn load(given: &Text<'_>) -> Result<Vec<quorate_yaml::Node>, Error> {
     let rules = Rules {
         max_depth: MAX_DEPTH,
         max_values: if given.is_limited {
@@ -26,7 +26,7 @@ pub(super) fn load(given: &Text<'_>) -> Result<Loaded, Error> {
 pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
     let loaded = load(&source.given).map_err(|error| problem(source, error))?;
     let mut sections = Vec::new();
-    for root in loaded.documents {
+    for root in loaded {
         if (root.scalar()).is_some_and(|scalar| scalar.is_plain() && scalar.text.is_empty()) {
             continue;
         }

@@ -105,7 +105,6 @@ impl FrontEnd for Consul {
             purpose: "Consul clients",
             flag: "--listen-consul",
             addresses: self.arguments.listen_consul.clone(),
-            has_protocol_rules: true,
         });
         Ok(())
     }

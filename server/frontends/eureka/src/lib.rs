@@ -137,7 +137,6 @@ impl FrontEnd for Eureka {
             purpose: "Eureka clients",
             flag: "--listen-eureka",
             addresses: arguments.listen_eureka,
-            has_protocol_rules: false,
         });
         Ok(())
     }

@@ -146,7 +146,6 @@ impl FrontEnd for Nacos {
                 purpose,
                 flag: "--listen-nacos",
                 addresses,
-                has_protocol_rules: true,
             });
         }
         Ok(())

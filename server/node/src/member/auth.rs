@@ -84,10 +84,6 @@ impl Member {
         }
     }
 
-    pub async fn require_version(&self, _: u32, _: &str) -> Result<(), ServiceError> {
-        Ok(())
-    }
-
     /// Adds the sender to a command, unless no check can need it. A command without a sender is rejected if
     /// authentication is enabled when it is applied.
     pub(super) fn attribute(

@@ -303,11 +303,9 @@ mod tests {
         });
         let (store, node) = started.await.unwrap();
         let options = MemberOptions {
-            cluster_version: quorate_server_base::version::ClusterVersion::new(1),
-            max_cluster_version: 1,
+            cluster_version: quorate_server_base::version::ClusterVersion::new(0),
+            max_cluster_version: u32::MAX,
             extensions: quorate_server_base::extensions::Extensions::default(),
-            protocol_rules: None,
-            uses_protocol_rules: false,
             cluster_id: 1,
             member_id: 2,
             name: String::new(),

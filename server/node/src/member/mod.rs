@@ -19,7 +19,6 @@ mod observation;
 mod outlook;
 pub mod policy_census;
 mod propose_error;
-mod protocol_rules;
 pub mod quota;
 mod reads;
 mod reconfig_check;
@@ -109,10 +108,6 @@ pub struct MemberOptions {
     pub cluster_version: ClusterVersion,
     /// This member does not agree to a higher cluster version.
     pub max_cluster_version: u32,
-    /// From `--protocol-rules`.
-    pub protocol_rules: Option<quorate_protocol_rules::Rules>,
-    /// Whether it listens for an API that those rules apply to.
-    pub uses_protocol_rules: bool,
     pub limits: limits::Limits,
     pub etcd: EtcdBehaviour,
     pub extensions: quorate_server_base::extensions::Extensions,

@@ -117,9 +117,8 @@ impl Member {
             is_defragmenting: self.is_defragmenting(),
             standby_lag_ms: Lag::of(&self.standby_status()).map(|lag| (lag.seconds * 1e3) as u64),
             unserved_routes: self.unserved_routes().list(),
-            has_current_protocol_rules: Some(self.protocol_rules().to_wire().0),
-            has_exact_protocol_rules: self.protocol_rules().to_wire().1,
-            has_unchosen_protocol_rules: self.has_unchosen_protocol_rules(),
+            has_current_protocol_rules: Some(true),
+            has_exact_protocol_rules: true,
             catch_ups: self.node().catch_ups(),
             registry_waits: self.registry().waits(),
             ..self.outlook()

@@ -46,9 +46,6 @@ pub const INSTALLATION: &str = "installation";
 /// The records that a standby takes over at its promotion.
 pub const HANDOVER: &str = "standby/handover";
 
-/// Present if `--protocol-rules` is `current` by default, or `exact` if that is its content. A standby gets it when a mirror attaches.
-pub const CURRENT_PROTOCOL_RULES: &str = "current-protocol-rules";
-
 /// All kinds. No prefix starts with another.
 #[rustfmt::skip]
 pub const KINDS: &[Kind] = &[
@@ -96,7 +93,7 @@ pub const KINDS: &[Kind] = &[
     kind("never-upgraded", "default_limits", Copies::Snapshot),
     kind("compacts-near-quota", "default_compaction", Copies::Snapshot),
     kind("auto-defrag", "default_defragmentation", Copies::Snapshot),
-    kind(CURRENT_PROTOCOL_RULES, "default_protocol_rules", Copies::Snapshot),
+    kind("current-protocol-rules", "default_protocol_rules", Copies::Snapshot),
 
     kind("cluster/slots", "slot_table", Copies::None),
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),

@@ -89,7 +89,7 @@ pub use leases::{DueCheckpoint, LeaseInfo, Leases};
 pub use lock_keys::{LockMode, contender_of};
 pub use operations::{Counter, Operations, WatchCounts};
 pub use snapshot::{Incoming, Received};
-pub use standby::{MAX_MIRROR_BATCH_BYTES, MIRRORED_DOCUMENTS_VERSION};
+pub use standby::MAX_MIRROR_BATCH_BYTES;
 pub use store::{Store, StoreOptions};
 pub use txn::is_read_only;
 pub use v2::{V2Keys, V2ReadError};

@@ -14,7 +14,7 @@ use quorate_proto::log::command::Op;
 use quorate_proto::v1::standby_change::Change;
 use quorate_proto::v1::{MirrorAttachRequest, Promotion, StandbyState};
 
-pub use self::mirrored::{MAX_MIRROR_BATCH_BYTES, MIRRORED_DOCUMENTS_VERSION};
+pub use self::mirrored::MAX_MIRROR_BATCH_BYTES;
 use crate::error::{EtcdError, StoreFault, disk, io_fault};
 use crate::store::Store;
 use crate::tables::{self, FILE, META};

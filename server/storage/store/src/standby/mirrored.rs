@@ -23,7 +23,7 @@ const PARTS: &str = "cluster/mirror-part/";
 pub const MAX_MIRROR_BATCH_BYTES: usize = 128 << 20;
 
 /// The first cluster version in which a mirror copies the catalog's documents whole.
-pub const MIRRORED_DOCUMENTS_VERSION: u32 = 5;
+const MIRRORED_DOCUMENTS_VERSION: u32 = 5;
 
 impl Writing<'_> {
     pub(super) fn write_mirrored(
@@ -58,7 +58,7 @@ impl Writing<'_> {
         let mut batch = batch.map_err(|_| EtcdError::InvalidStandbyChange)?;
         let version = u32::decode(catalog.get(CLUSTER_VERSION).unwrap_or_default()).unwrap_or(0);
         if version < MIRRORED_DOCUMENTS_VERSION {
-            // As a member does that does not know these fields.
+            // A stored entry of such a version has had this effect on the other members.
             batch.documents.clear();
             let events = batch.revisions.iter_mut().flat_map(|all| &mut all.events);
             for kv in events.filter_map(|event| event.kv.as_mut()) {
