@@ -33,7 +33,7 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
         if !sections.is_empty() && !source.given.has_sections() {
             return Err(source.line(root.line).problem(
                 "",
-                "a second YAML document begins here; sections need cluster version 6, see 'quorate cluster-version'",
+                "a second YAML document begins here, but this version's rules have no sections",
             ));
         }
         sections.push(convert(source, &root));
