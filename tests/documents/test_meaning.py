@@ -132,7 +132,8 @@ def test_no_document_takes_100_mib_to_check(servers):
 def write_documents(servers):
     nacos = Nacos(nacos_address(servers))
     flags = "--max-cluster-version", 5, "--listen-nacos", nacos.address, *key_flags(servers, KEY)
-    server = servers.member("serve", *flags, data=Path("data").absolute()).start().wait(version=5)
+    server = servers.member("serve", *flags, data=Path("data").absolute()).start().wait()
+    observe.await_recorded_version(server.data, 5)
     publish(server, "app.properties", SECTIONS)
     publish(server, "base.yaml", "db: {host: a}")
     publish(server, "heir.yaml", "db:", "--inherit", "base.yaml")
@@ -143,7 +144,8 @@ def write_documents(servers):
     server.stop()
 
     server.command[server.command.index("--max-cluster-version") + 1] = "6"
-    server.start().wait(version=6)
+    server.start().wait()
+    observe.await_recorded_version(server.data, 6)
     schema = {"properties": {"url": {"pattern": r"^\S+$"}}, "x-enforce-secrets": True}
     Path("schema").write_text(json.dumps(schema))
     # With a profile, each read applies the schema too.

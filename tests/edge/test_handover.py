@@ -14,11 +14,11 @@ from servers import QUORATE, ROOT, run, temporary_servers, until
 from test_secure import Cluster, failure, tls
 
 
-def opened(servers, data, *flags, version=None):
+def opened(servers, data, *flags):
     cluster = Cluster.__new__(Cluster)
     cluster.servers, cluster.root = servers, data / "root.pem"
     cluster.first = servers.member("serve", *FLAGS, *flags, scheme="https", data=data).start().wait(quorum=False)
-    cluster.first.wait(tls(cluster.root), version=version)
+    cluster.first.wait(tls(cluster.root))
     return cluster
 
 
@@ -128,7 +128,8 @@ def test_another_region_keeps_its_links_and_a_data_copy_takes_over_nothing(serve
 
 if __name__ == "__main__":
     with observe.writing_fixture("data", "tokens"), temporary_servers() as owner:
-        old = opened(owner, Path("data").absolute(), "--secure", "--max-cluster-version", 5, version=5)
+        old = opened(owner, Path("data").absolute(), "--secure", "--max-cluster-version", 5)
+        observe.await_recorded_version("data", 5)
         created = [old.run("token create --role edge --ttl 3650d") for _ in range(2)]
         Path("tokens").write_text("\n".join(created))
         old.first.stop()

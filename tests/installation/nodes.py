@@ -13,7 +13,7 @@ from pathlib import Path
 import apis
 from apis import CLIENT, PEER, PROBES, Failed, expect, request, retry
 from hosts import mount_volume
-from servers import QUORATE, Program, run, supported_version
+from servers import QUORATE, Program, run
 
 MIB = 1 << 20
 SMALL_QUOTA = 4 * MIB
@@ -123,7 +123,7 @@ class Cluster:
 
     def wait(self):
         def is_settled(member):
-            newest = supported_version(request(member, PROBES, "GET", "/metrics"))
+            newest = int(re.search(r'max_cluster_version="(\d+)"', request(member, PROBES, "GET", "/metrics"))[1])
             expect(member.metric("quorate_cluster_version") == newest, "the cluster version has not risen")
 
         for member in self.members:

@@ -98,10 +98,10 @@ def assert_takes_writes(address, *options):
     run(QUORATE, "config", "publish", "-", "--name", "written.env", *options, stdin="WHEN=afterwards\n")
 
 
-def await_recorded_version(data):
+def await_recorded_version(data, version=LOWEST_VERSION):
     """The stamp in a directory follows the cluster's record, and keeps older releases from opening it."""
     file = Path(data) / "IDENTITY"
-    until("the version is recorded", lambda: json.loads(file.read_text()).get("cluster_version") == LOWEST_VERSION)
+    until("the version is recorded", lambda: json.loads(file.read_text()).get("cluster_version") == version)
 
 
 def identity(address):

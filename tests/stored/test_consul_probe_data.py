@@ -33,7 +33,8 @@ if __name__ == "__main__":
     with observe.writing_fixture("data"), temporary_servers() as owner:
         writer = Agent(owner.address())
         options = "--bcrypt-cost", 4, "--max-cluster-version", 4, "--listen-consul", writer.address
-        member = owner.member("serve", *options, data=Path("data").absolute()).start().wait(version=4)
+        member = owner.member("serve", *options, data=Path("data").absolute()).start().wait()
+        observe.await_recorded_version("data", 4)
         for command in (
             "role add shop",
             "role grant-service shop discover,register shop",

@@ -34,11 +34,12 @@ def write_mixed():
     # A server that is stopped writes a checkpoint, so the rows are in the store's file.
     with temporary_servers() as servers:
         old = servers.member("serve", "--max-cluster-version", 5, data=Path("mixed").absolute())
-        old.start().wait(version=5)
+        observe.await_recorded_version(old.start().wait().data, 5)
         write.fill(old.client)
         old.stop()
         assert formats("mixed") == {1}
         new = servers.member("serve", data=old.data).start().wait()
+        observe.await_recorded_version(new.data)
         write.fill_more(new.client)
         etcdctl(new.client, "put", "larger than a block", "0123456789" * 10_000)
         etcdctl(new.client, "del", "large")

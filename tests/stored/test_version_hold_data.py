@@ -26,4 +26,5 @@ def test_a_hold_below_the_lowest_cluster_version_is_ignored(archive, servers, tm
 if __name__ == "__main__":
     with observe.writing_fixture("data"), temporary_servers() as owner:
         held = owner.member("serve", "--max-cluster-version", 6, data=Path("data").absolute())
-        held.start().wait(version=6).quorate("cluster-version", "hold")
+        observe.await_recorded_version(held.start().wait().data, 6)
+        held.quorate("cluster-version", "hold")

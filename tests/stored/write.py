@@ -84,6 +84,8 @@ def write_cluster():
         for name, peer in PEERS.items():
             flags = ["--join", PEERS["initial"]] if name == "joined" else initial
             addresses[name] = servers.enter_context(serving(name, "--name", name, *flags, peer=peer, quorum=False))
+        for name in PEERS:
+            observe.await_recorded_version(name)
         fill(addresses["initial"])
         for address in addresses.values():
             cli(address, "defrag")

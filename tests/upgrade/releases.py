@@ -3,6 +3,7 @@
 import os
 import sys
 
+from observe import await_recorded_version
 from servers import QUORATE
 
 OLD, NEW = os.environ.get("QUORATE_RELEASED"), QUORATE
@@ -15,3 +16,9 @@ def start(member, binary):
     member.command[0] = binary
     member.log.unlink(missing_ok=True)
     return member.start()
+
+
+def settled(member):
+    """Waits until a member is ready. A new cluster of the release gets its cluster version a moment later."""
+    await_recorded_version(member.wait().data)
+    return member

@@ -5,7 +5,7 @@ import json
 import pytest
 import quorate
 from edge_support import FLAGS, Edge
-from releases import NEW, OLD, start
+from releases import NEW, OLD, settled, start
 from servers import TIMEOUT, run, until
 
 ADDRESS = "192.0.2.1:80"
@@ -21,9 +21,9 @@ def listed(client):
 
 
 def test_a_member_joins_and_leads(servers, first, other):
-    founder = start(servers.member("serve"), first).wait()
+    founder = settled(start(servers.member("serve"), first))
     command(other, founder, "config", "publish", "-", "--name", "a.env", stdin="A=1\n")
-    late = start(servers.member("serve", "--join", founder.peer), other).wait()
+    late = settled(start(servers.member("serve", "--join", founder.peer), other))
     late.until("it leads", lambda: not late.quorate("member", "lead", late.name, check=False).returncode)
     assert command(first, late, "config", "get", "a.env") == "A=1\n"
     command(first, late, "config", "publish", "-", "--name", "a.env", stdin="A=2\n")
@@ -31,7 +31,7 @@ def test_a_member_joins_and_leads(servers, first, other):
 
 
 def test_an_edge_node_relays_keys_and_instances(servers, first, other):
-    member = start(servers.member("serve", *FLAGS), first).wait()
+    member = settled(start(servers.member("serve", *FLAGS), first))
     edge = start(Edge(servers, member), other).wait()
     with (
         quorate.Client(edge.client, request_timeout=TIMEOUT) as at_edge,
@@ -48,7 +48,7 @@ def test_an_edge_node_relays_keys_and_instances(servers, first, other):
 
 @pytest.mark.parametrize("mirror", [OLD, NEW], ids=["released-mirror", "new-mirror"])
 def test_a_standby_gets_keys_and_the_catalog(servers, first, other, mirror):
-    primary, standby = (start(servers.member("serve"), binary).wait() for binary in (first, other))
+    primary, standby = (settled(start(servers.member("serve"), binary)) for binary in (first, other))
     primary.quorate("put", "key", "value")
     primary.quorate("persistent", "add", "shop", ADDRESS)
     primary.quorate("policy", "apply", "-", stdin="{service: shop, call: {timeout: 2s}}")

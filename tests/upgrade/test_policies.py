@@ -5,7 +5,7 @@ from collections import Counter
 
 import pytest
 import quorate
-from releases import NEW, NEW_PYTHON, OLD, start
+from releases import NEW, NEW_PYTHON, OLD, settled, start
 from servers import TIMEOUT, run, until
 
 STABLE, CANARY = "192.0.2.1:80", "192.0.2.2:80"
@@ -53,7 +53,7 @@ def picked(client):
 
 
 def test_a_policy_outlives_the_upgrade_and_the_released_sdk_follows_it(member):
-    start(member, OLD).wait()
+    settled(start(member, OLD))
     apply(member, canary=0)
     with quorate.Client(member.client, request_timeout=TIMEOUT, algorithm="weighted_round_robin") as client:
         _registrations = client.register("shop", STABLE, version="1"), client.register("shop", CANARY, version="2")
@@ -69,7 +69,7 @@ def test_a_policy_outlives_the_upgrade_and_the_released_sdk_follows_it(member):
 
 
 def test_the_new_sdk_works_against_the_released_server(member):
-    start(member, OLD).wait()
+    settled(start(member, OLD))
     with quorate.Client(member.client, request_timeout=TIMEOUT) as client:
         _stable = client.register("shop", STABLE)
         output = run(*NEW_PYTHON, "-c", NEW_PROGRAM, member.client).stdout

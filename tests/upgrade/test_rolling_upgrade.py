@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
-from releases import NEW, OLD, start
+from releases import NEW, OLD, settled, start
 from servers import TIMEOUT, run, until
 
 ROOT, READER = "root:root-password", "reader:reader-password"
@@ -36,7 +36,7 @@ def released_cluster(servers):
     for member in members:
         member.command += ["--initial-cluster", ",".join(f"{each.name}={each.peer}" for each in members)]
         start(member, OLD)
-    return [member.wait() for member in members]
+    return [settled(member) for member in members]
 
 
 def stop(member):
