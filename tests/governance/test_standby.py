@@ -95,6 +95,7 @@ def test_the_source_needs_the_role_root(servers, tmp_path):
     for line in "user add root:secret", "user add ann:secret", "user grant-role root root", "role add all":
         primary.etcdctl(*line.split())
     primary.etcdctl("role", "grant-permission", "all", "--prefix", "read", "")
+    cli(primary, "role", "grant-service", "all", "discover", "*", "--all-namespaces")
     primary.etcdctl("user", "grant-role", "ann", "all")
     primary.etcdctl("auth", "enable")
     for flag in "--once", "--verify":
@@ -104,6 +105,7 @@ def test_the_source_needs_the_role_root(servers, tmp_path):
 
 def test_verify_lists_the_policies_that_etcd_cannot_hold(servers):
     primary, etcd = servers.start("serve"), servers.start("etcd")
+    cli(primary, "put", "a", "b")
     apply(primary, timeout_policy("shop", 1))
     mirror(primary, etcd, "--once")
     assert differences(primary, etcd) == {("policy", "default/shop", "missing")}
