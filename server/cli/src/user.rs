@@ -315,8 +315,8 @@ pub(super) fn password_in(path: &Path) -> Result<String, String> {
         .then(|| quorate_server_config::open(path).and_then(text::secret));
     if !password.is_empty() && whole.is_some_and(|whole| whole.as_ref() != Ok(&password)) {
         warn(format!(
-            "the password is only the first line of {}; a login with this file sends the other lines too, and fails, so \
-             remove them",
+            "the password is only the first line of {}; a login with this file sends the other lines too, and \
+             fails; remove them",
             path.display()
         ));
     }
