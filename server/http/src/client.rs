@@ -97,7 +97,7 @@ impl Client {
                 message.headers_mut().insert(CONNECTION, close);
             }
             let sent = server.http.execute(message).await;
-            let mut incoming = sent.map_err(|error| server.failure(error))?;
+            let incoming = sent.map_err(|error| server.failure(error))?;
             let status = incoming.status();
             match &self.kept {
                 // A new connection may reach a healthier server.
@@ -105,12 +105,7 @@ impl Client {
                 Some(kept) => drop(kept.lock().entry(target.clone()).or_insert(server)),
                 None => {}
             }
-            let (headers, timeout) = (std::mem::take(incoming.headers_mut()), request.timeout);
-            Ok(Response {
-                status,
-                headers,
-                body: Body { incoming, timeout },
-            })
+            Ok(Response::new(incoming, request.timeout))
         }))
     }
 

@@ -1,10 +1,10 @@
 //! A response, whole or as a stream.
 
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::TryFutureExt as _;
-use http::header::RETRY_AFTER;
+use http::header::{CONTENT_LENGTH, RETRY_AFTER, TRANSFER_ENCODING};
 use http::{HeaderMap, StatusCode};
 
 use crate::error::{Error, cause, within};
@@ -17,8 +17,10 @@ pub struct Response<B = Bytes> {
 
 /// A body that is still arriving. Dropping it closes the connection.
 pub struct Body {
-    pub(crate) incoming: reqwest_tls::Response,
-    pub(crate) timeout: Duration,
+    incoming: reqwest_tls::Response,
+    timeout: Duration,
+    /// Whether it has neither a length nor chunks.
+    ends_at_close: bool,
 }
 
 impl<B> Response<B> {
@@ -36,6 +38,21 @@ impl Response {
 }
 
 impl Response<Body> {
+    pub(crate) fn new(mut incoming: reqwest_tls::Response, timeout: Duration) -> Self {
+        let headers = std::mem::take(incoming.headers_mut());
+        let is_framed =
+            headers.contains_key(CONTENT_LENGTH) || headers.contains_key(TRANSFER_ENCODING);
+        Self {
+            status: incoming.status(),
+            headers,
+            body: Body {
+                incoming,
+                timeout,
+                ends_at_close: !is_framed,
+            },
+        }
+    }
+
     /// Reads the rest of the body, and fails if it has more than `max_bytes`.
     pub async fn whole(mut self, max_bytes: usize) -> Result<Response, Error> {
         let mut bytes = Vec::new();
@@ -76,11 +93,18 @@ impl Response<Body> {
 impl Body {
     /// `None` at the end. Each chunk has the request's timeout.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Error> {
-        let next = self.incoming.chunk();
-        within(
-            self.timeout,
-            next.map_err(|error| Error::Connection(cause(error))),
-        )
-        .await
+        let next = async {
+            match self.incoming.chunk().await {
+                // As in Go, a server may close its connection without TLS's close_notify.
+                Err(error) if self.ends_at_close && is_eof(&error) => Ok(None),
+                chunk => chunk.map_err(|error| Error::Connection(cause(error))),
+            }
+        };
+        within(self.timeout, next).await
     }
+}
+
+fn is_eof(error: &(dyn std::error::Error + 'static)) -> bool {
+    let kind = error.downcast_ref().map(io::Error::kind);
+    kind == Some(io::ErrorKind::UnexpectedEof) || error.source().is_some_and(is_eof)
 }
