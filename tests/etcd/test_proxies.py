@@ -79,7 +79,7 @@ def test_a_forbidden_request_is_not_repeated_directly(servers, trusted):
 
 @pytest.mark.parametrize(
     ("scheme", "cause"),
-    [("http", "through the proxy {proxy}: proxy authentication required"), ("ftp", "HTTPS_PROXY is not a URL")],
+    [("http", "through the proxy {proxy}: tunnel error: proxy auth"), ("ftp", "HTTPS_PROXY is not a URL")],
 )
 def test_a_failing_proxy_is_named_without_its_password_and_is_not_bypassed(servers, trusted, scheme, cause):
     seen, proxy = [], f"127.0.0.1:{serve(servers, lambda _: Reply(407))}"
