@@ -114,6 +114,8 @@ def test_a_client_on_loopback_is_published_with_its_hosts_address(hosts):
 def test_an_explicit_loopback_address_stays_with_a_warning(hosts):
     program = hosts.a.start(QUORATE, "register", "private", "127.0.0.1:8080")
     hosts.member.expect("private", {"127.0.0.1": "passing"})
+    body = {"address": "127.0.0.1:8080", "ttl": "5m"}
+    assert hosts.a.http("127.0.0.1:2379/v1/services/private/instances/http", "PUT", body)[0] == 200
     until("both warn", lambda: all("a loopback address" in one.output() for one in (program, hosts.a.server)))
 
 
@@ -158,7 +160,7 @@ def test_checks_run_on_the_host_and_the_members_stand_in(hosts):
         member.expect(service, {a.ip: "passing"})
     # Neither another agent nor another host's client gets the results of this loopback.
     b.register("foreign", Check=tcp | {"Status": "passing"})
-    member.register("foreign", a.ip, Check=tcp | {"Status": "passing"})
+    member.register("foreign", a.ip, Address=member.ip, Check=tcp | {"Status": "passing"})
     member.expect("foreign", {b.ip: "critical", member.ip: "critical"})
 
     index = member.get("health/service/inner0")[0]["Service"]["ModifyIndex"]

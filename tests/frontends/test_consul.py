@@ -30,7 +30,7 @@ def test_py_consul_registers_and_both_apis_discover(agent):
     client.agent.service.register("web", "web:1/a", port=80, tags=tags, meta=meta, weights={"Passing": 3, "Warning": 1})
     [entry] = client.health.service("web", passing=True, tag="Z")[1]
     found = [entry["Service"][field] for field in ("ID", "Address", "Port", "Tags", "Meta", "Weights")]
-    assert found == ["web:1/a", "127.0.0.1", 80, tags, meta, {"Passing": 3, "Warning": 1}]
+    assert found == ["web:1/a", "", 80, tags, meta, {"Passing": 3, "Warning": 1}]
     assert client.health.service("web", tag="other")[1] == []
     assert client.catalog.services()[1]["web"] == sorted(tags)
     assert client.catalog.service("web")[1][0]["ServiceID"] == "web:1/a"

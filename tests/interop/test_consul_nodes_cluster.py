@@ -24,7 +24,7 @@ def test_every_server_has_the_same_nodes(servers):
     for one in [*members, near]:
         until("all have metadata", lambda one=one: len(one.get("health/service/consul?node-meta=role:server")) == 3)
         assert len(one.get("status/peers")) == 3
-        assert len(one.get("agent/members")) == 3 + (one is near)
+        assert len(one.get("agent/members")) == 4
         one.until("web?filter=Node.Meta.rack==a", {"Web": "passing"})
         one.until("db", {"db": "warning"})
         one.until("sdk", {"127.0.0.1:1": "passing"})
