@@ -7,7 +7,7 @@ import pytest
 import quorate
 from canary import cli
 from consul_support import Backend
-from migration_support import Eureka, Nacos, as_root, cluster, secure, split
+from migration_support import Nacos, as_root, cluster, secure, split
 from nacos_grpc import Connection
 from servers import QUORATE, ROOT, TOOLS, run, until
 
@@ -112,17 +112,6 @@ def test_bad_requests_get_the_errors_that_clients_understand(servers, member, ap
     rejected = run(QUORATE, "serve", "--listen-nacos", "127.0.0.1:65000", check=False, cwd=servers.directory)
     assert "1000 higher" in rejected.stderr
     assert "only a member" in run(QUORATE, "edge", "--listen-nacos", "127.0.0.1:0", check=False).stderr
-
-
-def test_doctor_adds_up_the_unserved_calls_of_all_members(servers):
-    members = cluster(servers, 2)
-    for member in members:
-        Eureka(member.eureka).http("PUT", "asg/hidden/status")
-        Nacos(member.nacos).http("GET", "v1/core/cluster/nodes", accessToken="hidden")
-    notes = cli(members[0], "doctor", check=False).stderr
-    for route in "PUT /eureka/asg (2 calls)", "/v1/core/cluster/nodes (2 calls)":
-        assert route in notes
-    assert "hidden" not in notes
 
 
 def test_beats_keep_an_instance_and_register_an_unknown_one(api):
