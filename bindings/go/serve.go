@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// Kubernetes kills a container 30 s after SIGTERM.
-const defaultDrainTimeout = 20 * time.Second
+// `docker stop` kills a container 10 s after SIGTERM.
+const defaultDrainTimeout = 8 * time.Second
 
 // Server is a server of any protocol, for [Client.Serve]. The packages quoratehttp and quorategrpc adapt theirs.
 type Server interface {
@@ -37,7 +37,7 @@ type ServeOptions struct {
 	Check func(context.Context) error
 	// CheckInterval is the time between health checks, 10 ms to 1 h. The default is 3 s.
 	CheckInterval time.Duration
-	// DrainTimeout bounds the drain and the wait for calls in flight together. The default is 20 s.
+	// DrainTimeout bounds the drain and the wait for calls in flight together. The default is 8 s.
 	DrainTimeout time.Duration
 }
 

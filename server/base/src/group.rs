@@ -3,10 +3,7 @@
 //! `quorate resize` records a group's size in a key before it removes the members beyond that size. Their supervisor
 //! restarts them until it scales down as well, and the key keeps `--join-or-bootstrap` from adding them again.
 
-use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::{PutRequest, RangeRequest, RangeResponse};
-use tonic::Status;
-use tonic::transport::Channel;
 
 /// The group and the number in a member's name, if it has the form `GROUP-NUMBER`.
 pub fn split(name: &str) -> Option<(&str, u32)> {
@@ -19,23 +16,6 @@ fn key(group: &str) -> Vec<u8> {
     format!("/_quorate/group-size/{group}").into_bytes()
 }
 
-/// The recorded size of a group. A group that has never shrunk has none.
-///
-/// # Errors
-/// The read fails.
-pub async fn size(
-    channel: Channel,
-    group: &str,
-    linearizable: bool,
-) -> Result<Option<u32>, Status> {
-    let request = RangeRequest {
-        serializable: !linearizable,
-        ..size_request(group)
-    };
-    let found = KvClient::new(channel).range(request).await?;
-    Ok(size_in(found.get_ref()))
-}
-
 /// The request that reads a group's size.
 pub fn size_request(group: &str) -> RangeRequest {
     RangeRequest {
@@ -44,7 +24,7 @@ pub fn size_request(group: &str) -> RangeRequest {
     }
 }
 
-/// The size in the response to a [`size_request`].
+/// The size in the response to a [`size_request`]. A group that has never shrunk has none.
 pub fn size_in(found: &RangeResponse) -> Option<u32> {
     let value = &found.kvs.first()?.value;
     std::str::from_utf8(value).ok()?.parse().ok()

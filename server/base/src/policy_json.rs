@@ -164,7 +164,7 @@ struct PolicyCount {
     unsupported: u32,
     /// Clients that cannot read the policy.
     rejected: u32,
-    /// The clients counted in `in_force` that cannot obey every field: older SDKs, and xDS clients.
+    /// The clients counted in `in_force` that cannot obey every field, such as xDS clients.
     partial: u32,
 }
 

@@ -1,4 +1,4 @@
-//! The files of the history check: `PEERS` and `REJECTED`. Older releases ignore both.
+//! The files of the history check: `PEERS` and `REJECTED`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

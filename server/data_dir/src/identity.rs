@@ -17,13 +17,10 @@ pub(super) const FILE: &str = "IDENTITY";
 /// An identity that is being written.
 pub(super) const UNFINISHED: &str = "IDENTITY.unfinished";
 
-/// The layouts of the whole directory that this program reads; the first is also what it writes, where it can: an
-/// older program would take a member of a larger cluster for one that is alone.
-const ALONE: u32 = 1;
-const TOGETHER: u32 = 2;
+/// The layout of the whole directory that this program writes, and the newest that it reads.
+const FORMAT: u32 = 4;
+/// The layout that says in place of `joined` that the member has joined.
 const JOINED: u32 = 3;
-/// The cluster version has risen, so a program that knows no cluster versions must not open the directory.
-const VERSIONED: u32 = 4;
 
 /// Whose directory it is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +42,7 @@ pub struct Identity {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lost: Option<Lost>,
     /// The cluster began with a restored snapshot or `--force-new-cluster`, so the member's flags may still describe
-    /// the cluster that it replaces. Older releases ignore the field.
+    /// the cluster that it replaces.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub recovered: bool,
     /// The hash of the history in the snapshot that the directory was restored from.
@@ -128,7 +125,7 @@ impl Identity {
     /// A new cluster of one new member.
     pub fn random() -> Self {
         Self {
-            format: ALONE,
+            format: FORMAT,
             cluster_id: random_id(),
             member_id: random_id(),
             created_ms: now_ms(),
@@ -187,7 +184,7 @@ impl Identity {
     /// A member that joins a cluster; without an id it takes a new one.
     pub fn joined(cluster_id: u64, member_id: Option<u64>) -> Self {
         Self {
-            format: JOINED,
+            joined: true,
             cluster_id: Id(cluster_id),
             member_id: member_id.map_or_else(random_id, Id),
             ..Self::random()
@@ -216,7 +213,6 @@ impl Identity {
             peer_urls: member.peer_urls.clone(),
         });
         Self {
-            format: TOGETHER,
             cluster_id: Id(cluster_id),
             member_id: Id(member_id),
             founders: founders.collect(),
@@ -240,7 +236,7 @@ impl Identity {
     /// The same, once the cluster version has risen.
     pub(super) fn at_cluster_version(self, version: u32) -> Self {
         Self {
-            format: VERSIONED,
+            format: FORMAT,
             joined: self.origin() == Origin::Joined,
             cluster_version: Some(version),
             ..self
@@ -314,7 +310,7 @@ pub(super) fn is_lost(directory: &Path) -> bool {
     match fs::read(directory.join(FILE)) {
         Ok(bytes) => {
             serde_json::from_slice::<Identity>(&bytes).is_err()
-                && !serde_json::from_slice(&bytes).is_ok_and(|Header { format }| format > VERSIONED)
+                && !serde_json::from_slice(&bytes).is_ok_and(|Header { format }| format > FORMAT)
         }
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
@@ -328,9 +324,9 @@ pub(super) fn parse(text: &str) -> Result<Identity, String> {
         )
     };
     let Header { format } = serde_json::from_str(text).map_err(damaged)?;
-    if format > VERSIONED {
+    if format > FORMAT {
         return Err(format!(
-            "format version {format} is newer than this binary supports ({VERSIONED}); use a newer version of quorate"
+            "format version {format} is newer than this binary supports ({FORMAT}); use a newer version of quorate"
         ));
     }
     let identity: Identity = serde_json::from_str(text).map_err(damaged)?;

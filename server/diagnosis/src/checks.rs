@@ -222,7 +222,7 @@ fn compaction(cluster: &ClusterView) -> Option<Finding> {
     (!off.is_empty()).then(|| {
         warning(
             "compaction_off",
-            format!("automatic compaction is off on {off}: under such a leader, the history grows until it reaches the quota"),
+            format!("scheduled compaction is off on {off}: under such a leader, the history takes up nearly all of the quota"),
             "restart each with --auto-compaction-retention 1h, unless a client compacts regularly",
         )
     })

@@ -83,7 +83,7 @@ impl Agent {
     }
 }
 
-/// The identity of an edge node that connects from `source`. `None` if it is of a release that has `reported` no host.
+/// The identity of an edge node that connects from `source`. `None` if it has `reported` no host.
 pub async fn identify(
     member: &Member,
     name: &str,

@@ -25,7 +25,7 @@
 //! - `placement`: which nodes keep which slot; `replication`: one registry on many nodes;
 //! - `regions`: the copies of other regions' instances, and failover to them;
 //! - `polling`: cheap checks for readers without a subscription;
-//! - `limit`: a limit that an upgraded cluster only warns about; `holders`: who has how much of the limits;
+//! - `limit`: a limit with its flag; `holders`: who has how much of the limits;
 //! - `users`: the instances that go with their user;
 //! - `kept`: the instances that count toward quotas;
 //! - `registry`: the front of it all.

@@ -101,7 +101,7 @@ export function InForce({ scope, status }: { scope: Scope; status: Status }) {
         <Card
           flush
           title="Clients that cannot obey every field"
-          description={`${count(partial.length)} of ${count(partly)} are listed. Upgrade an SDK; Explain shows what an xDS client does instead.`}
+          description={`${count(partial.length)} of ${count(partly)} are listed. Explain shows what an xDS client does instead.`}
         >
           <Table<Schema<'PolicyPartialClient'>>
             label="Clients that cannot obey every field"

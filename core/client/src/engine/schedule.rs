@@ -260,10 +260,15 @@ impl Planner {
         };
         (state.attempts, state.run) = (state.attempts + 1, run.clone());
         let is_alone = Compare::missing(self.job.key(RUNNING)).prefix();
+        // Stored by a `run_once` of release 0.4.0: a completed time that still has its key.
+        let tidy = Txn::new()
+            .when([Compare::exists(occurrence.done())])
+            .then([Op::delete(occurrence.entry(UNFINISHED))]);
         let claim = (occurrence.claim(lease, run, horizon, oldest, self.kept))
             .when([is_in_force, is_as_read])
             .when((!self.overlaps).then_some(is_alone))
-            .then([Op::put(occurrence.entry(UNFINISHED), encode(&state))]);
+            .then([Op::put(occurrence.entry(UNFINISHED), encode(&state))])
+            .otherwise([Op::txn(tidy)]);
         Step::Claim(time, claim)
     }
 

@@ -212,7 +212,7 @@ fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {
     let partial = callers.partial.saturating_add(providers.partial);
     if partial > 0 {
         text.push_str(&format!(
-            "; {partial} of these cannot obey all of it (upgrade an SDK; for an xDS client, see 'quorate policy explain')"
+            "; {partial} of these cannot obey all of it (for an xDS client, see 'quorate policy explain')"
         ));
     }
     if !status.unreachable.is_empty() {

@@ -244,7 +244,7 @@ fn the_delay_of_a_defragmentation_needs_a_unit() {
     let file = from_file("auto-defrag-after: 2h");
     assert!(!file.warnings.concat().contains("auto-defrag-after"));
     let delay = Config::resolve(file.arguments).unwrap().auto_defrag_after;
-    assert_eq!(delay, Some(Duration::from_secs(7200)));
+    assert_eq!(delay, Duration::from_secs(7200));
 }
 
 fn from_file(text: &str) -> EtcdSettings {

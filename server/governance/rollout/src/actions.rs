@@ -81,7 +81,6 @@ pub(crate) fn begin(
     let mut rollout = Rollout {
         service: Some(service.into()),
         number,
-        judged_from_ms: signature.at_ms.saturating_add(plan.slow_start_ms),
         plan: Some(plan),
         started: Some(signature.clone()),
         ..Rollout::default()
@@ -141,7 +140,6 @@ pub fn act(
             enter(&mut next, State::Paused, by("paused", signature), now_ms);
         }
         (Action::Resume, State::Paused) => {
-            next.held_from_ms = next.judged_from_ms.max(now_ms);
             enter(&mut next, State::Running, by("resumed", signature), now_ms);
         }
         (Action::Promote | Action::PromoteFull, State::Running | State::Paused) => {

@@ -271,9 +271,6 @@ pub(crate) fn go_to(
     if step > reached || (rollout.percent() >= 100 && !is_judged) {
         return enter(rollout, RolloutState::Succeeded, reason, now_ms);
     }
-    // For a leader of a release that has no stopwatches.
-    rollout.judged_from_ms = rollout.judged_from_ms.max(now_ms);
-    rollout.held_from_ms = rollout.judged_from_ms;
     rollout.evidence = None;
     enter(rollout, RolloutState::Running, reason, now_ms);
 }

@@ -159,7 +159,6 @@ fn a_step_needs_both_its_hold_and_its_calls() {
     assert_is(&after(&first, &thin, HOLD), Running, 10, "99 of 100 calls");
     let second = after(&first, &enough, HOLD);
     assert_is(&second, Running, 50, "passed at 10%");
-    assert_eq!(second.judged_from_ms, HOLD);
     assert_is(
         &after(&second, &enough, 2 * HOLD),
         Succeeded,
@@ -299,10 +298,6 @@ fn a_caller_that_sticks_to_one_side_neither_hides_nor_fakes_a_fault() {
 fn slow_start_delays_the_judging_and_the_hold() {
     let balance = r#""balance": {"slow_start": {"window": "30s"}}, "subsets""#;
     let rollout = started(&DOCUMENT.replace(r#""subsets""#, balance));
-    assert_eq!(
-        (rollout.judged_from_ms, rollout.held_from_ms),
-        (30_000, 30_000)
-    );
     assert_is(
         &after(&rollout, &seen(&[]), 10_000),
         Running,
@@ -317,7 +312,6 @@ fn operators_pause_resume_promote_and_abort() {
     let then = |rollout: &Rollout, action| act(rollout, action, &at(7)).unwrap();
     let paused = then(&started(DOCUMENT), Pause);
     assert_eq!(then(&paused, Pause), paused);
-    assert_eq!(then(&paused, Resume).held_from_ms, 7);
     assert_is(&then(&paused, Promote), Running, 50, "promoted");
     let done = then(&paused, PromoteFull);
     assert_is(&done, Succeeded, 100, "promoted");

@@ -48,7 +48,7 @@ struct Limit {
 struct Claim {
     /// The average, as a part of the limit. Claiming more than all of it gains nothing.
     demand: f64,
-    /// The calls that it admitted by its latest report, as a part of the limit. An older SDK reports no refusals.
+    /// The calls that it admitted by its latest report, as a part of the limit.
     admitted: f64,
     node: u64,
     since: u64,

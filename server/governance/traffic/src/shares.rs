@@ -48,7 +48,7 @@ pub(crate) fn reconcile(row: &TrafficRow) -> Reconciled {
             ..Reconciled::default()
         };
     }
-    // Without the header `quorate-refused`, or with an older SDK, a 429 is reported as overloaded and a 403 as ok.
+    // Without the header `quorate-refused`, a 429 is reported as overloaded and a 403 as ok.
     let unmarked = refused - counts.refused;
     let as_overloaded = unmarked.min(row.limited).min(counts.overloaded);
     let as_ok = (unmarked - as_overloaded)

@@ -54,7 +54,7 @@ pub fn of(counts: &TrafficCounts) -> TrafficSuccess {
     }
 }
 
-/// The same for a period. A replica of an earlier release tells only its errors.
+/// The same for a period. Without `success`, its errors are all that is unsuccessful.
 #[must_use]
 pub fn of_point(point: &TrafficPoint) -> TrafficSuccess {
     point.success.unwrap_or(TrafficSuccess {

@@ -174,9 +174,8 @@ impl Member {
                     status.responded = true;
                     status.round_trip_ms = sent.elapsed().as_millis() as u32;
                     let midpoint = sent_ms + i64::from(status.round_trip_ms / 2);
-                    let offset = |report: &MemberReport| report.unix_ms.saturating_sub(midpoint);
-                    status.clock_offset_ms = report.as_ref().map_or(0, offset);
-                    status.report = report;
+                    status.clock_offset_ms = report.unix_ms.saturating_sub(midpoint);
+                    status.report = Some(report);
                 }
                 Err(error) => status.error = error,
             }
@@ -185,8 +184,7 @@ impl Member {
         .await
     }
 
-    /// `None` if the member responds, but is of a release without reports.
-    async fn query_report(&self, id: u64) -> Result<Option<MemberReport>, String> {
+    async fn query_report(&self, id: u64) -> Result<MemberReport, String> {
         let answer = if id == self.options().member_id {
             self.answer_report().await
         } else {
@@ -194,8 +192,7 @@ impl Member {
             call.await.map_err(|error| error.to_string())?
         };
         match answer {
-            PeerAnswer::Report(report) => Ok(Some(*report)),
-            PeerAnswer::Refused(refusal) if refusal.reason() == RefusalReason::Invalid => Ok(None),
+            PeerAnswer::Report(report) => Ok(*report),
             PeerAnswer::Refused(refusal) => Err(refusal.message),
             _ => Err("the member sent a response of the wrong type".to_owned()),
         }

@@ -8,18 +8,16 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_proto::log::Member;
 use quorate_proto::v1::peer_client::PeerClient;
 use quorate_proto::v1::{GroupSizeRequest, IdentifyResponse};
 use quorate_server_base::address::same;
-use quorate_server_base::dial::dial;
 use quorate_server_base::peer_state::{EMPTY_AT, Peer, QUERY_TIMEOUT, query};
 use quorate_server_base::{group, peer_client, version};
 use quorate_server_config::{Config, PeerUrl};
 use quorate_server_data_dir::Identity;
 use tokio::time::timeout;
+use tonic::Status;
 use tonic::metadata::MetadataValue;
-use tonic::{Code, Status};
 
 use super::{joining, refuse_idle_founder, replacing};
 use crate::listener::waiting::{self, SharedListener};
@@ -156,11 +154,8 @@ async fn check_group_size(name: &str, cluster: &IdentifyResponse) -> Result<(), 
         return Ok(());
     };
     let mut why = "no member has an address".to_owned();
-    let members = cluster.members.iter();
-    for (member, url) in
-        members.flat_map(|member| member.peer_urls.iter().map(move |url| (member, url)))
-    {
-        match timeout(QUERY_TIMEOUT, group_size(member, url, group)).await {
+    for url in cluster.members.iter().flat_map(|member| &member.peer_urls) {
+        match timeout(QUERY_TIMEOUT, group_size(url, group)).await {
             Ok(Ok(Some(size))) if number >= size => {
                 return Err(format!(
                     "the group '{group}' was resized to {size}; stop this server, or run 'quorate resize {group}={}'",
@@ -178,25 +173,12 @@ async fn check_group_size(name: &str, cluster: &IdentifyResponse) -> Result<(), 
 }
 
 /// Reads a group's size from a member's peer port, which needs no login.
-async fn group_size(member: &Member, url: &str, group: &str) -> Result<Option<u32>, Status> {
+async fn group_size(url: &str, group: &str) -> Result<Option<u32>, Status> {
     let request = GroupSizeRequest {
         group: group.to_owned(),
     };
     let mut client = PeerClient::new(peer_client::connect(url).await?);
-    let mut failure = match client.group_size(request).await {
-        Ok(response) => return Ok(response.get_ref().size),
-        Err(status) => status,
-    };
-    // A release without that RPC has neither TLS nor users.
-    if failure.code() == Code::Unimplemented {
-        for url in &member.client_urls {
-            match dial(url, None, |endpoint| endpoint).await {
-                Ok(channel) => return group::size(channel, group, true).await,
-                Err(why) => failure = Status::unavailable(why),
-            }
-        }
-    }
-    Err(failure)
+    Ok(client.group_size(request).await?.get_ref().size)
 }
 
 /// Fails every peer request as unavailable, which other callers take for a server that is down.

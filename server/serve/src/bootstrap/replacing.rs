@@ -14,7 +14,7 @@ use quorate_server_base::{peer_client, version};
 use quorate_server_config::{Config, PeerUrl};
 use quorate_server_data_dir::{Identity, InitialCluster, Predecessor, random_id};
 use quorate_server_node::peers::Party;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::automatic::retry;
 use super::{joining, proof};
@@ -183,10 +183,6 @@ async fn remove(url: &str, cluster_id: u64, member_id: u64) -> Result<(), String
             );
             Ok(())
         }
-        Err(status) if status.code() == Code::Unimplemented => Err(
-            "its release has no --auto-repair; upgrade it, or replace this member by hand"
-                .to_owned(),
-        ),
         Err(status) => Err(status.message().to_owned()),
     }
 }

@@ -1,10 +1,9 @@
 //! Users and roles in a cluster: versions, restarts, the loss of a quorum, and new members.
 
 use anyhow::{Context, Result, ensure};
-use quorate_proto::etcdserverpb::{AuthRoleAddRequest, AuthenticateRequest};
+use quorate_proto::etcdserverpb::AuthenticateRequest;
 use quorate_tests::cluster::{Cluster, connect, eventually};
 use quorate_tests::pki::{Pki, Tls};
-use tonic::Code;
 
 use super::*;
 

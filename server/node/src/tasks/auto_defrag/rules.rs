@@ -118,7 +118,6 @@ mod tests {
     use quorate_proto::etcdserverpb::StatusResponse;
     use quorate_proto::v1::MemberReport;
 
-    use super::super::DEFAULT_AFTER;
     use super::*;
 
     /// The first minute of a week in which a defragmentation is due. Of a file of `size` MiB, `idle` MiB are always
@@ -133,7 +132,7 @@ mod tests {
                 compacted: (minute / period).cast_signed(),
             };
             surplus = Surplus::with(surplus, sample);
-            surplus.is_some_and(|surplus| surplus.is_lasting(DEFAULT_AFTER))
+            surplus.is_some_and(|surplus| surplus.is_lasting(Duration::from_secs(2 * 3600)))
         })
     }
 
