@@ -46,8 +46,7 @@ pub fn format_named(text: &str) -> Result<ConfigFormat, String> {
         .ok_or_else(|| "expected yaml, json, toml, properties, env or text".to_owned())
 }
 
-/// The format that a name's suffix stands for. That is never `Env`: programs read a pushed `prod.env` as a text, and it
-/// need not be valid.
+/// The format that a name's suffix stands for. That is never `Env`, which Nacos does not know: see [`is_env_file`].
 pub fn format_of_file(name: &str) -> Option<ConfigFormat> {
     let format = format_named(name.rsplit_once('.')?.1).ok();
     format.filter(|format| *format != ConfigFormat::Env)
