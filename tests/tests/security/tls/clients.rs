@@ -245,11 +245,11 @@ async fn a_revocation_holds_on_open_connections_and_on_every_listener() -> Resul
         pki.ca.issue(&Leaf::client("other"))?,
         connector(&pki, Some(&pki.root))?,
     );
-    let mut kept = connect(
-        &connector(&pki, Some(&bystander))?.for_http1(),
-        server.address(),
-    )
-    .await?;
+    let http1 = Arc::new(connector(&pki, Some(&bystander))?.for_http1()?);
+    let socket = TcpStream::connect(server.address()).await?;
+    let mut kept = tokio_rustls::TlsConnector::from(http1)
+        .connect("127.0.0.1".try_into()?, socket)
+        .await?;
     let mut open = connect(&client, server.address()).await?;
     connect(&client, port.address()).await?;
     // An HTTP/2 connection may stay idle for longer than the test waits.
