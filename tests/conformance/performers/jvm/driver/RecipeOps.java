@@ -10,11 +10,9 @@ import io.quorate.Barrier;
 import io.quorate.Bytes;
 import io.quorate.Claim;
 import io.quorate.DoubleBarrier;
-import io.quorate.FailedItem;
 import io.quorate.ItemOptions;
 import io.quorate.Once;
 import io.quorate.Participant;
-import io.quorate.QueueCounts;
 import io.quorate.QueueItem;
 import io.quorate.QueueOptions;
 import io.quorate.QueueStatus;
@@ -56,8 +54,8 @@ final class RecipeOps {
 
   static Fields claim(Command c) {
     Claim claim = c.call(queueOf(c), "claim", c.timeout());
-    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries());
-    return Values.item(HoldingOps.acquired(c, claim), item, claim.lastError());
+    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries(), claim.lastError());
+    return Values.item(HoldingOps.acquired(c, claim), item);
   }
 
   static void ack(Command c) {
@@ -76,23 +74,22 @@ final class RecipeOps {
   }
 
   static Fields queueStatus(Command c) {
-    QueueCounts counts = c.call(queueOf(c), "counts");
-    QueueStatus status = counts.status();
+    QueueStatus status = c.call(queueOf(c), "status");
     return new Fields()
         .set("ready", status.ready())
         .set("claimed", status.claimed())
-        .set("delayed", counts.delayed())
+        .set("delayed", status.delayed())
         .set("dead", status.dead())
         .set("waiting", status.waiting())
         .set("open", status.open());
   }
 
   static Fields deadLetters(Command c) {
-    List<FailedItem> items =
-        c.call(queueOf(c), "failedItems", c.optional("limit", INT).orElse(null));
+    List<QueueItem> items =
+        c.call(queueOf(c), "deadLetters", c.optional("limit", INT).orElse(null));
     return new Fields()
         .set("items", items.size())
-        .numbered("item", items, dead -> Values.item(new Fields(), dead.item(), dead.lastError()));
+        .numbered("item", items, item -> Values.item(new Fields(), item));
   }
 
   static Fields requeueDeadLetters(Command c) {

@@ -18,7 +18,6 @@ import io.quorate.ServiceView;
 import io.quorate.TxnResult;
 import io.quorate.WatchBatch;
 import java.util.Locale;
-import java.util.Optional;
 
 /** Converts the SDK's results to response fields. */
 final class Values {
@@ -117,13 +116,13 @@ final class Values {
         .set("token", leader.token());
   }
 
-  static Fields item(Fields fields, QueueItem item, Optional<String> lastError) {
+  static Fields item(Fields fields, QueueItem item) {
     return fields
         .set("value", item.value())
         .set("name", item.name())
         .set("priority", item.priority())
         .set("deliveries", item.deliveries())
-        .set("last_error", lastError);
+        .set("last_error", item.lastError());
   }
 
   static Fields snapshot(ConfigSnapshot snapshot) {

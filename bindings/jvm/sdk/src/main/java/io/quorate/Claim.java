@@ -1,7 +1,6 @@
 package io.quorate;
 
 import io.quorate.internal.RawClient;
-import io.quorate.internal.RawItem;
 import io.quorate.internal.Value;
 import java.util.Objects;
 import java.util.Optional;
@@ -13,13 +12,10 @@ import java.util.concurrent.CompletableFuture;
  */
 public final class Claim extends Guard {
   private final QueueItem item;
-  private final Optional<String> lastError;
 
   Claim(RawClient client, Value value) {
     super(client, value);
-    RawItem claimed = Objects.requireNonNull(((Value.Guard) value).getItem());
-    item = QueueItem.from(claimed);
-    lastError = Optional.ofNullable(claimed.getLastError());
+    item = QueueItem.from(Objects.requireNonNull(((Value.Guard) value).getItem()));
   }
 
   /** The item's content. */
@@ -44,7 +40,7 @@ public final class Claim extends Guard {
 
   /** Why the item's last delivery has failed, if its consumer has said so or died. */
   public Optional<String> lastError() {
-    return lastError;
+    return item.lastError();
   }
 
   /**

@@ -10,8 +10,10 @@ import io.quorate.internal.Value;
  * @param dead items that were set aside after too many deliveries
  * @param waiting consumers that wait for an item
  * @param open {@code false} until a conditional queue has opened
+ * @param delayed items that wait for the end of a delay
  */
-public record QueueStatus(long ready, long claimed, long dead, long waiting, boolean open) {
+public record QueueStatus(
+    long ready, long claimed, long dead, long waiting, boolean open, long delayed) {
   static QueueStatus from(Value value) {
     Value.QueueStatus status = (Value.QueueStatus) value;
     return new QueueStatus(
@@ -19,6 +21,7 @@ public record QueueStatus(long ready, long claimed, long dead, long waiting, boo
         status.getClaimed(),
         status.getDead(),
         status.getWaiting(),
-        status.getOpened());
+        status.getOpened(),
+        status.getDelayed());
   }
 }

@@ -1,7 +1,6 @@
 package io.quorate;
 
 import io.quorate.internal.RawClient;
-import io.quorate.internal.RawItem;
 import io.quorate.internal.RawQueue;
 import io.quorate.internal.Value;
 import java.time.Duration;
@@ -224,20 +223,6 @@ public final class WorkQueue {
     return Pending.of(raw::status, QueueStatus::from);
   }
 
-  /** Like {@link #status()}, and counts the delayed items too. */
-  public QueueCounts counts() {
-    return countsOp().await();
-  }
-
-  /** The asynchronous form of {@link #counts()}. */
-  public CompletableFuture<QueueCounts> countsAsync() {
-    return countsOp().future();
-  }
-
-  Pending<QueueCounts> countsOp() {
-    return Pending.of(raw::status, QueueCounts::from);
-  }
-
   /** The first 100 items that were set aside. */
   public List<QueueItem> deadLetters() {
     return deadLetters(DEAD_LETTERS);
@@ -259,37 +244,9 @@ public final class WorkQueue {
   }
 
   Pending<List<QueueItem>> deadLettersOp(int limit) {
-    return deadLettersOp(limit, QueueItem::from);
-  }
-
-  private <T> Pending<List<T>> deadLettersOp(int limit, Function<RawItem, T> convert) {
     return Pending.of(
         () -> raw.deadLetters(limit),
-        value -> ((Value.Items) value).getItems().stream().map(convert).toList());
-  }
-
-  /** Like {@link #deadLetters()}, with each item's last error. */
-  public List<FailedItem> failedItems() {
-    return failedItems(DEAD_LETTERS);
-  }
-
-  /** The asynchronous form of {@link #failedItems()}. */
-  public CompletableFuture<List<FailedItem>> failedItemsAsync() {
-    return failedItemsAsync(DEAD_LETTERS);
-  }
-
-  /** Like {@link #deadLetters(int)}, with each item's last error. */
-  public List<FailedItem> failedItems(int limit) {
-    return failedItemsOp(limit).await();
-  }
-
-  /** The asynchronous form of {@link #failedItems(int)}. */
-  public CompletableFuture<List<FailedItem>> failedItemsAsync(int limit) {
-    return failedItemsOp(limit).future();
-  }
-
-  Pending<List<FailedItem>> failedItemsOp(int limit) {
-    return deadLettersOp(limit, FailedItem::from);
+        value -> ((Value.Items) value).getItems().stream().map(QueueItem::from).toList());
   }
 
   /** Makes the items that were set aside ready again, with no deliveries; returns how many. */

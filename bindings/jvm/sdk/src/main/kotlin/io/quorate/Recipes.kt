@@ -31,14 +31,6 @@ public suspend fun WorkQueue.awaitDeadLetters(
     limit: Int = WorkQueue.DEAD_LETTERS
 ): List<QueueItem> = deadLettersOp(limit).suspending()
 
-/** The suspending form of [WorkQueue.counts]. */
-public suspend fun WorkQueue.awaitCounts(): QueueCounts = countsOp().suspending()
-
-/** The suspending form of [WorkQueue.failedItems]. */
-public suspend fun WorkQueue.awaitFailedItems(
-    limit: Int = WorkQueue.DEAD_LETTERS
-): List<FailedItem> = failedItemsOp(limit).suspending()
-
 /** The suspending form of [WorkQueue.requeueDeadLetters]. */
 public suspend fun WorkQueue.awaitRequeueDeadLetters(): Long = requeueDeadLettersOp().suspending()
 

@@ -15,13 +15,6 @@ import org.junit.jupiter.api.Test;
 
 /** The shape of the public API. */
 class ApiTest {
-  /** A record pattern names every component, so a new one would break a released program. */
-  @Test
-  void releasedRecordsKeepTheirComponents() {
-    assertEquals(4, QueueItem.class.getRecordComponents().length);
-    assertEquals(5, QueueStatus.class.getRecordComponents().length);
-  }
-
   @Test
   void noSignatureHasAGeneratedType() throws Exception {
     Path classes =

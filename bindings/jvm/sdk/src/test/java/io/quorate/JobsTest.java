@@ -106,7 +106,7 @@ class JobsTest {
           throw new IOException();
         });
     assertEquals(List.of(false, false), interrupted);
-    assertEquals(new QueueStatus(0, 0, 0, 0, true), queue.status());
+    assertEquals(new QueueStatus(0, 0, 0, 0, true, 0), queue.status());
   }
 
   /** Returns with the interrupt flag set. */
@@ -138,7 +138,7 @@ class JobsTest {
         };
     assertThrows(CancelledException.class, () -> queue.runWorker(job));
     assertTrue(Thread.interrupted());
-    assertEquals(new QueueStatus(1, 0, 0, 0, true), queue.status());
+    assertEquals(new QueueStatus(1, 0, 0, 0, true, 0), queue.status());
   }
 
   private static boolean isJoining(Thread thread) {
@@ -156,8 +156,7 @@ class JobsTest {
           throw new AssertionError("half of \ud83d");
         });
     assertEquals(
-        Optional.of("java.lang.AssertionError: half of ?"), queue.failedItems().get(0).lastError());
-    assertEquals(queue.deadLetters(), queue.failedItems().stream().map(FailedItem::item).toList());
+        Optional.of("java.lang.AssertionError: half of ?"), queue.deadLetters().get(0).lastError());
   }
 
   @Test
@@ -209,7 +208,7 @@ class JobsTest {
     running.cancel(true);
     assertFalse(claim.isLost());
     finished.complete(null);
-    eventually(() -> queue.status().equals(new QueueStatus(1, 0, 0, 0, true)));
+    eventually(() -> queue.status().equals(new QueueStatus(1, 0, 0, 0, true, 0)));
   }
 
   @Test
