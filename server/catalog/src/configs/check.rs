@@ -6,7 +6,7 @@ use quorate_auth::ServiceRight;
 use quorate_documents::state::candidate;
 use quorate_documents::{Problem, Schema, Stack, format_name, secrets};
 use quorate_proto::convert;
-use quorate_proto::v1::{self, ConfigFormat, ConfigRules, ConfigVersion};
+use quorate_proto::v1::{self, ConfigFormat, ConfigVersion};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -84,11 +84,6 @@ fn check_merged(
     request: &Request<'_>,
 ) -> Result<Vec<String>, Error> {
     let schema = schema_of(key, version)?;
-    if version.rules() == ConfigRules::Legacy && schema.as_ref().is_some_and(Schema::is_recursive) {
-        return Err(invalid(format!(
-            "the schema of {key} is recursive, and cannot check a version of release 0.2.0; publish that content again"
-        )));
-    }
     let (mut checked, mut warnings) = (None, Vec::new());
     for in_release in [false, true] {
         let parents = version.inherits.iter().map(|parent| {

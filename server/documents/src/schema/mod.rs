@@ -67,10 +67,6 @@ impl Schema {
         }
     }
 
-    pub fn is_recursive(&self) -> bool {
-        self.parts.is_recursive()
-    }
-
     /// The first violations, by line.
     pub(crate) fn check(&self, own: &Text<'_>, mut tree: Node) -> Vec<Problem> {
         if own.rules != ConfigRules::Legacy {

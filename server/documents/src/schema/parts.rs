@@ -122,23 +122,6 @@ impl Parts {
         }
         Ok(reader.parts)
     }
-
-    pub(super) fn is_recursive(&self) -> bool {
-        let next = |id: Id| self.all[id].in_place().chain(self.all[id].below());
-        let mut users = vec![0_usize; self.all.len()];
-        (0..users.len())
-            .flat_map(next)
-            .for_each(|id| users[id] += 1);
-        // Removing the parts without users, again and again, leaves the cycles.
-        let mut unused = Vec::from_iter((0..users.len()).filter(|id| users[*id] == 0));
-        while let Some(id) = unused.pop() {
-            for id in next(id) {
-                users[id] -= 1;
-                unused.extend((users[id] == 0).then_some(id));
-            }
-        }
-        users.iter().any(|count| *count > 0)
-    }
 }
 
 impl<'a> Reader<'a> {

@@ -173,10 +173,6 @@ fn a_recursive_schema_checks_every_level() {
     let kinds = (0..8)
         .map(|n| json!({"properties": {"below": {"items": {"$ref": "#"}}, "kind": {"const": n}}}));
     let schema = json!({"oneOf": Vec::from_iter(kinds)}).to_string();
-    assert!(
-        Schema::new(&schema).unwrap().is_recursive()
-            && !Schema::new("items: {}").unwrap().is_recursive()
-    );
     let check = |last| {
         let tree = (0..30).fold(
             json!({"kind": last}),

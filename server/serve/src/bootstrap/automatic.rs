@@ -196,6 +196,8 @@ pub(crate) async fn respond(listeners: Vec<SharedListener>, empty_at: &[String])
 
 #[cfg(test)]
 mod tests {
+    use quorate_proto::log::Member;
+
     use super::*;
 
     fn member(cluster_id: u64, members: Vec<Member>) -> Peer {

@@ -151,8 +151,7 @@ impl<R: Requests<v1::ExportRequest>> Stream<R> {
                     Some(mut response) => {
                         for update in &mut response.updates {
                             if let Some(Body::Heartbeat(heartbeat)) = &mut update.body {
-                                let home = heartbeat.home.insert(home(&self.member));
-                                heartbeat.addresses.clone_from(&home.addresses);
+                                heartbeat.home = Some(home(&self.member));
                                 heartbeat.lacks_leader = !self.member.has_leader();
                             }
                         }

@@ -100,10 +100,7 @@ pub(super) fn learn(
     heartbeat: &ExportHeartbeat,
     address: &str,
 ) -> Result<(), &'static str> {
-    let mut heard = heartbeat.home.clone().unwrap_or_else(|| LinkHome {
-        addresses: heartbeat.addresses.clone(),
-        ..LinkHome::default()
-    });
+    let mut heard = heartbeat.home.clone().unwrap_or_default();
     check(known, &heard, address)?;
     if heartbeat.lacks_leader && !known.addresses.is_empty() {
         return Ok(());
@@ -193,7 +190,7 @@ mod tests {
             ("promoted", (1, 5, false), (2, 6, false), true),
             ("the former primary", (2, 6, false), (1, 5, false), false),
             (
-                "restored by an earlier release",
+                "restored from a snapshot without an installation",
                 (1, 5, false),
                 (0, 0, false),
                 true,

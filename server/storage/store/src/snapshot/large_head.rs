@@ -1,18 +1,12 @@
-//! A head whose catalog does not fit into one part. It is written as several, which only the parser sees.
+//! A head with a large catalog is written as several parts, which only the parser sees.
 
 use prost::Message;
 use quorate_proto::snapshot::Head;
 
-use super::{LARGEST_PART, PIECE};
+use super::PIECE;
 
-/// More than a part takes besides its content.
-const FRAMING: usize = 16;
-
-/// The parts to write. A head that fits stays whole.
+/// The parts to write.
 pub(super) fn split(mut head: Head) -> Vec<Head> {
-    if head.encoded_len() + FRAMING <= LARGEST_PART {
-        return vec![head];
-    }
     let documents = std::mem::take(&mut head.catalog);
     let (mut parts, mut bytes) = (Vec::new(), 0);
     for document in documents {
