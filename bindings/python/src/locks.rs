@@ -77,132 +77,99 @@ impl Fence {
     }
 }
 
-/// A held lock, permit, claim, barrier, run or participation in a double barrier.
-#[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Guard {
-    #[pyo3(get)]
-    name: String,
-    key: Vec<u8>,
-    #[pyo3(get)]
-    token: i64,
-    fence: Shared<lock::Fence>,
-    holding: Holding<LockGuard>,
+/// Defines a class for something that is held with a fencing token, with the given further methods.
+macro_rules! fenced {
+    ($(#[$doc:meta])* $class:ident($held:ty) { $($methods:tt)* }) => {
+        $(#[$doc])*
+        #[pyclass(frozen, module = "quorate._quorate")]
+        pub(crate) struct $class {
+            #[pyo3(get)]
+            name: String,
+            key: Vec<u8>,
+            #[pyo3(get)]
+            token: i64,
+            fence: Shared<lock::Fence>,
+            holding: Holding<$held>,
+        }
+
+        impl $class {
+            pub(crate) fn new(held: $held) -> Self {
+                let lost = held.lost();
+                Self {
+                    name: held.name().to_owned(),
+                    key: held.key().to_vec(),
+                    token: held.token(),
+                    fence: Shared::new(held.fence()),
+                    holding: Holding::new(held, lost),
+                }
+            }
+        }
+
+        #[pymethods]
+        impl $class {
+            #[getter]
+            fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+                PyBytes::new(py, &self.key)
+            }
+
+            /// Neither released nor lost, nor inherited by a fork.
+            fn is_active(&self) -> bool {
+                self.holding.is_held_and(|held| !held.is_lost())
+            }
+
+            fn is_lost(&self) -> PyResult<bool> {
+                self.holding.is_lost()
+            }
+
+            fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+                self.holding.wait_lost(timeout)
+            }
+
+            fn fence(&self) -> PyResult<Fence> {
+                Ok(Fence(Shared::new(self.fence.cloned()?)))
+            }
+
+            $($methods)*
+        }
+    };
 }
 
-impl Guard {
-    pub(crate) fn new(guard: LockGuard) -> Self {
-        let lost = guard.lost();
-        Self {
-            name: guard.name().to_owned(),
-            key: guard.key().to_vec(),
-            token: guard.token(),
-            fence: Shared::new(guard.fence()),
-            holding: Holding::new(guard, lost),
+fenced! {
+    /// A held lock, permit, claim, barrier, run or participation in a double barrier.
+    Guard(LockGuard) {
+        fn is_released(&self) -> PyResult<bool> {
+            Ok(self.holding.ask(|_| ())?.is_none())
+        }
+
+        fn unlock(&self) -> PyResult<Operation> {
+            self.holding.give_up(LockGuard::unlock)
+        }
+
+        fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+            self.holding.finish(timeout)
         }
     }
 }
 
-#[pymethods]
-impl Guard {
-    #[getter]
-    fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
-        PyBytes::new(py, &self.key)
-    }
-
-    /// Neither released nor lost, nor inherited by a fork.
-    fn is_active(&self) -> bool {
-        self.holding.is_held_and(|held| !held.is_lost())
-    }
-
-    fn is_lost(&self) -> PyResult<bool> {
-        self.holding.is_lost()
-    }
-
-    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        self.holding.wait_lost(timeout)
-    }
-
-    fn fence(&self) -> PyResult<Fence> {
-        Ok(Fence(Shared::new(self.fence.cloned()?)))
-    }
-
-    fn is_released(&self) -> PyResult<bool> {
-        Ok(self.holding.ask(|_| ())?.is_none())
-    }
-
-    fn unlock(&self) -> PyResult<Operation> {
-        self.holding.give_up(LockGuard::unlock)
-    }
-
-    fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        self.holding.finish(timeout)
-    }
-}
-
-/// Leadership that is held.
-#[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Leadership {
-    #[pyo3(get)]
-    name: String,
-    key: Vec<u8>,
-    #[pyo3(get)]
-    token: i64,
-    fence: Shared<lock::Fence>,
-    holding: Holding<election::Leadership>,
-}
-
-impl Leadership {
-    pub(crate) fn new(leadership: election::Leadership) -> Self {
-        let lost = leadership.lost();
-        Self {
-            name: leadership.name().to_owned(),
-            key: leadership.key().to_vec(),
-            token: leadership.token(),
-            fence: Shared::new(leadership.fence()),
-            holding: Holding::new(leadership, lost),
+fenced! {
+    /// Leadership that is held.
+    Leadership(election::Leadership) {
+        fn proclaim(&self, value: Bytes) -> PyResult<Operation> {
+            let name = self.name.clone();
+            self.holding.using(
+                |leadership| leadership.proclaim(value.0).boxed(),
+                move || {
+                    Error::new(
+                        ErrorCode::LockLost,
+                        format!("leadership of \"{name}\" was already resigned"),
+                    )
+                },
+            )
         }
-    }
-}
 
-#[pymethods]
-impl Leadership {
-    #[getter]
-    fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
-        PyBytes::new(py, &self.key)
-    }
-
-    /// Neither released nor lost, nor inherited by a fork.
-    fn is_active(&self) -> bool {
-        self.holding.is_held_and(|held| !held.is_lost())
-    }
-
-    fn is_lost(&self) -> PyResult<bool> {
-        self.holding.is_lost()
-    }
-
-    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        self.holding.wait_lost(timeout)
-    }
-
-    fn fence(&self) -> PyResult<Fence> {
-        Ok(Fence(Shared::new(self.fence.cloned()?)))
-    }
-
-    fn proclaim(&self, value: Bytes) -> PyResult<Operation> {
-        let name = self.name.clone();
-        self.holding.using(
-            |leadership| leadership.proclaim(value.0).boxed(),
-            move || {
-                Error::new(
-                    ErrorCode::LockLost,
-                    format!("leadership of \"{name}\" was already resigned"),
-                )
-            },
-        )
-    }
-
-    fn resign(&self) -> PyResult<Operation> {
-        self.holding.give_up(election::Leadership::resign)
+        fn resign(&self) -> PyResult<Operation> {
+            self.holding.give_up(election::Leadership::resign)
+        }
     }
 }
 

@@ -25,7 +25,7 @@ pub enum AgentCommand {
     Bridge(Box<With<bridge::BridgeArguments>>),
     /// Configure Envoy as a gateway, or run it as a program's sidecar
     #[command(after_help = envoy::EXAMPLES)]
-    Envoy(Box<envoy::EnvoyArguments>),
+    Envoy(Box<With<envoy::EnvoyArguments>>),
     /// Copy a live etcd or Quorate cluster into another one, and follow its changes
     #[command(after_help = mirror::EXAMPLES)]
     Mirror(Box<mirror::MirrorArguments>),

@@ -21,7 +21,7 @@ use super::{Connection, Ending};
 
 /// The audit information that is recorded with a change.
 #[derive(Args, Debug)]
-pub(super) struct Signing {
+pub struct Signing {
     /// Reason for the change, recorded in the audit log
     #[arg(long, global = true, value_name = "TEXT")]
     why: Option<String>,

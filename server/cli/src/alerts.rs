@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::admin::{Signing, once, query};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, failure, progress};
+use super::{Connection, Ending, Group, failure, progress};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,16 +39,8 @@ Rules are in the 'alerts' section of a service's policy. Receivers are set with 
 const TEST_TIME: Duration = Duration::from_secs(20);
 const EVERYTHING: &str = "*/*";
 
-#[derive(Args, Debug)]
-pub struct AlertsArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// List the alerts that are firing, in all namespaces (the default)
     List,
     /// List the alerts that are firing or have resolved, the latest change first
@@ -79,7 +71,7 @@ enum Action {
 }
 
 #[derive(Args, Debug)]
-struct Change {
+pub struct Change {
     /// NAME in --namespace, NAMESPACE/NAME, 'NAMESPACE/*', or '*/*' for all services and the cluster
     service: String,
     /// Only the alerts with this name, such as ServiceHighLatency [default: all]
@@ -94,7 +86,7 @@ fn with_unit(text: &str) -> Result<Duration, quorate_types::Error> {
     input::duration(text, None)
 }
 
-pub(super) async fn run(AlertsArguments { action, connection }: AlertsArguments) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     let connection = &connection;
     match action.unwrap_or(Action::List) {
         Action::List => {

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::admin::answer;
 use super::output::{Format, Printer};
 use super::reach::first;
-use super::{Connection, Ending, role};
+use super::{Connection, Ending, Required, With, role};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -29,16 +29,8 @@ Examples:
 /// The user and the role that may do everything.
 pub(super) const ROOT: &str = "root";
 
-#[derive(clap::Args, Debug)]
-pub struct AuthArguments {
-    #[command(subcommand)]
-    command: AuthCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum AuthCommand {
+pub enum AuthCommand {
     /// Turn authentication on. The user root must exist, and gets the role root
     Enable,
     /// Turn authentication off. Users and roles are kept
@@ -49,9 +41,9 @@ enum AuthCommand {
     Whoami,
 }
 
-pub(super) async fn run(arguments: AuthArguments) -> Ending {
-    let server = Server::reach(&arguments.connection).await?;
-    match arguments.command {
+pub(super) async fn run(command: With<Required<AuthCommand>>) -> Ending {
+    let server = Server::reach(&command.connection).await?;
+    match command.arguments.action {
         AuthCommand::Enable => {
             enable(&server).await?;
             server.done("Authentication enabled", &json!({"enabled": true}))

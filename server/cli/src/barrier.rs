@@ -11,7 +11,7 @@ use quorate_types::input;
 use serde_json::json;
 
 use super::command::Signals;
-use super::{Context, Ending, held, seconds, seconds_or_zero};
+use super::{Context, Ending, Required, held, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -38,15 +38,8 @@ QUORATE_BARRIER_NAME and a fencing token in QUORATE_BARRIER_TOKEN.
 
 ", held::job_help!("the participant's lease"));
 
-#[derive(Args, Debug)]
-#[command(subcommand_required = true, arg_required_else_help = true)]
-pub struct BarrierArguments {
-    #[command(subcommand)]
-    command: BarrierCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum BarrierCommand {
+pub enum BarrierCommand {
     /// Block waiters until the barrier is removed
     Set(Name),
     /// Let the waiters pass; exits with 6 if the barrier is not set
@@ -77,13 +70,13 @@ enum BarrierCommand {
 }
 
 #[derive(Args, Debug)]
-struct Name {
+pub struct Name {
     /// Barrier name
     name: String,
 }
 
 #[derive(Args, Debug)]
-struct Wrapped {
+pub struct Wrapped {
     /// Barrier name
     name: String,
     /// TTL of the lease: how long others keep waiting for this process if it dies
@@ -94,13 +87,13 @@ struct Wrapped {
     command: Vec<String>,
 }
 
-pub(super) async fn run(context: &Context, arguments: BarrierArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: Required<BarrierCommand>) -> Ending {
     let barrier = |name: &str| context.client.barrier(name);
     let report = |name: &str, result: &str| {
         let json = json!({ "name": name, "result": result });
         context.printer.step(&[result], &json)
     };
-    match arguments.command {
+    match arguments.action {
         BarrierCommand::Set(Name { name }) => {
             context.call(barrier(&name).set()).await?;
             report(&name, "set")?;

@@ -1,12 +1,12 @@
 //! `quorate cluster-version`: the progress of a rolling upgrade, and the hold that keeps the way back open.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quorate_proto::v1::{ClusterVersionRequest, HoldClusterVersionRequest};
 use quorate_server_admin::Admin;
 
 use super::output::Printer;
 use super::reach::first;
-use super::{Connection, Ending};
+use super::{Ending, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -18,26 +18,17 @@ Examples:
 Without a hold, the cluster version rises when every member responds and allows a higher one. Until then, a member can \
 go back to the previous release. --max-cluster-version on any member also keeps it from rising.";
 
-#[derive(Args, Debug)]
-pub struct ClusterVersionArguments {
-    #[command(subcommand)]
-    change: Option<Change>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
-enum Change {
+pub enum Change {
     /// Keep the cluster version from rising, so that members can go back to the previous release
     Hold,
     /// End the hold. Once the version has risen, no member can go back
     Release,
 }
 
-pub(super) async fn run(arguments: ClusterVersionArguments) -> Ending {
-    let ClusterVersionArguments { change, connection } = arguments;
+pub(super) async fn run(Group { action, connection }: Group<Change>) -> Ending {
     let query = |channel: Admin| async move {
-        match change {
+        match action {
             None => channel.cluster_version(ClusterVersionRequest {}).await,
             Some(change) => {
                 let hold = change == Change::Hold;

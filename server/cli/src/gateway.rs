@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quorate_policy::{MAX_DOCUMENT_BYTES, qualified_name};
 use quorate_proto::v1::{DiscoverRequest, Signature};
 use quorate_server_admin::Admin;
@@ -18,7 +18,7 @@ use super::admin::{Signing, once, query, reach_channel, service_key};
 use super::auth::warn_if_filtered;
 use super::input_file::{file_name, read_text};
 use super::output::{Format, Printer};
-use super::{Connection, Ending};
+use super::{Connection, Ending, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -40,16 +40,8 @@ A document:
 
 'quorate envoy gateway' prints the bootstrap of an Envoy that serves it.";
 
-#[derive(Args, Debug)]
-pub struct GatewayArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// List the gateways of all namespaces (the default)
     List,
     /// Create or replace a gateway
@@ -76,7 +68,7 @@ enum Action {
     },
 }
 
-pub(super) async fn run(GatewayArguments { action, connection }: GatewayArguments) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     match action.unwrap_or(Action::List) {
         Action::List => list(&connection).await?,
         Action::Apply {

@@ -191,6 +191,33 @@ pub struct With<A: Args> {
     pub connection: Connection,
 }
 
+/// A command with subcommands, of which one is the default.
+#[derive(Args, Debug)]
+pub struct Group<A: Subcommand> {
+    #[command(subcommand)]
+    action: Option<A>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// The same, for a command whose changes are audited.
+#[derive(Args, Debug)]
+pub struct Signed<A: Subcommand> {
+    #[command(subcommand)]
+    action: Option<A>,
+    #[command(flatten)]
+    signing: admin::Signing,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// A command that needs one of its subcommands.
+#[derive(Args, Debug)]
+pub struct Required<A: Subcommand> {
+    #[command(subcommand)]
+    pub action: A,
+}
+
 #[derive(Debug, Subcommand)]
 pub enum ClientCommand {
     /// List services, with their instance counts and their problems
@@ -216,25 +243,25 @@ pub enum ClientCommand {
     Deregister(deregister::DeregisterArguments),
     /// List, add or remove persistent instances, which stay registered without a client
     #[command(after_help = persistent::EXAMPLES)]
-    Persistent(persistent::PersistentArguments),
+    Persistent(Signed<persistent::PersistentCommand>),
     /// List, set or clear operator overrides: out of service, weight, eviction budget
     #[command(after_help = overrides::EXAMPLES)]
-    Override(overrides::OverrideArguments),
+    Override(Signed<overrides::OverrideCommand>),
     /// Apply, inspect or roll back traffic policies: routes, splits, retries, limits
     #[command(after_help = policy::EXAMPLES)]
-    Policy(Box<policy::PolicyArguments>),
+    Policy(Box<Group<policy::PolicyCommand>>),
     /// Shift traffic to a canary step by step, with an automatic rollback
     #[command(after_help = rollout::EXAMPLES)]
-    Rollout(rollout::RolloutArguments),
+    Rollout(Group<rollout::Action>),
     /// List or silence alerts, show their history, or send a test alert
     #[command(after_help = alerts::EXAMPLES)]
-    Alerts(alerts::AlertsArguments),
+    Alerts(Group<alerts::Action>),
     /// Apply, inspect or delete the documents that map a gateway's hosts and paths to services
     #[command(after_help = gateway::EXAMPLES)]
-    Gateway(Box<gateway::GatewayArguments>),
+    Gateway(Box<Group<gateway::Action>>),
     /// Show the Envoys and gRPC clients that are connected over xDS
     #[command(after_help = xds::EXAMPLES)]
-    Xds(xds::XdsArguments),
+    Xds(With<Required<xds::Action>>),
     /// Show the last 1000 administrative changes, and who made them
     Audit(Connection),
     /// Log in by single sign-on, and save the login for the other commands
@@ -244,19 +271,19 @@ pub enum ClientCommand {
     Logout(Connection),
     /// Map groups of the identity provider to roles, or bind users to Kubernetes service accounts
     #[command(after_help = sso::EXAMPLES)]
-    Sso(sso::SsoArguments),
+    Sso(With<Required<sso::SsoCommand>>),
     /// Manage users, their passwords and their roles
     #[command(after_help = user::EXAMPLES)]
-    User(user::UserArguments),
+    User(With<Required<user::UserCommand>>),
     /// Manage roles, and their rights on keys and services
     #[command(after_help = role::EXAMPLES)]
-    Role(role::RoleArguments),
+    Role(With<Required<role::RoleCommand>>),
     /// Turn authentication on or off, or show who you are
     #[command(after_help = auth::EXAMPLES)]
-    Auth(auth::AuthArguments),
+    Auth(With<Required<auth::AuthCommand>>),
     /// Show what users and namespaces use, and set or delete their quotas
     #[command(after_help = quota::EXAMPLES)]
-    Quota(Box<quota::QuotaArguments>),
+    Quota(Box<Group<quota::Action>>),
     /// Print the value of a key, or list the keys with a prefix
     Get(With<kv::GetArguments>),
     /// Set the value of a key
@@ -267,7 +294,7 @@ pub enum ClientCommand {
     Watch(With<kv::WatchArguments>),
     /// Publish, release and inspect configuration documents; export or import the keys under a prefix
     #[command(after_help = config::EXAMPLES)]
-    Config(With<config::ConfigArguments>),
+    Config(With<Required<config::ConfigCommand>>),
     /// Grant, list, renew or revoke leases
     #[command(after_help = lease::EXAMPLES)]
     Lease(With<lease::LeaseArguments>),
@@ -282,28 +309,28 @@ pub enum ClientCommand {
     Locks(With<locks::LocksArguments>),
     /// Block programs at a barrier, or start and finish commands together
     #[command(after_help = barrier::EXAMPLES)]
-    Barrier(With<barrier::BarrierArguments>),
+    Barrier(With<Required<barrier::BarrierCommand>>),
     /// Run a scheduled command on only one of several hosts
     #[command(after_help = once::EXAMPLES)]
     Once(With<once::OnceArguments>),
     /// Run a command on a schedule, on one of several hosts; show or fire scheduled jobs
     #[command(after_help = schedule::EXAMPLES)]
-    Schedule(Box<With<schedule::ScheduleArguments>>),
+    Schedule(Box<With<Required<schedule::ScheduleCommand>>>),
     /// Put items into a work queue, and take them or run a command for each
     #[command(after_help = queue::EXAMPLES)]
-    Queue(Box<With<queue::QueueArguments>>),
+    Queue(Box<With<Required<queue::QueueCommand>>>),
     /// Divide partitions among workers, and run a command for each; show or change a group
     #[command(after_help = partitions::EXAMPLES)]
-    Partitions(Box<With<partitions::PartitionsArguments>>),
+    Partitions(Box<With<Required<partitions::PartitionsCommand>>>),
     /// Save, verify or restore a backup
     #[command(after_help = snapshot::EXAMPLES)]
-    Snapshot(snapshot::SnapshotArguments),
+    Snapshot(Required<snapshot::SnapshotCommand>),
     /// Show a standby cluster's lag, promote it, or make a cluster a standby
     #[command(after_help = standby::EXAMPLES)]
-    Standby(standby::StandbyArguments),
+    Standby(Group<standby::Action>),
     /// Link the clusters of several regions, and drain a region
     #[command(after_help = link::EXAMPLES)]
-    Link(Box<link::LinkArguments>),
+    Link(Box<Signed<link::Action>>),
     /// Discard old revisions of keys, to free memory and quota
     #[command(after_help = compact::EXAMPLES)]
     Compact(With<compact::CompactArguments>),
@@ -318,10 +345,10 @@ pub enum ClientCommand {
     Doctor(With<doctor::DoctorArguments>),
     /// Manage cluster membership, or transfer Raft leadership
     #[command(after_help = member::EXAMPLES)]
-    Member(member::MemberArguments),
+    Member(Required<member::MemberCommand>),
     /// Show or hold the cluster version, and show the versions that each member supports
     #[command(after_help = cluster_version::EXAMPLES)]
-    ClusterVersion(cluster_version::ClusterVersionArguments),
+    ClusterVersion(Group<cluster_version::Change>),
     /// Show or change how the service registry's slots are placed on data nodes
     #[command(after_help = slots::EXAMPLES)]
     Slots(slots::SlotsArguments),
@@ -333,10 +360,10 @@ pub enum ClientCommand {
     Wait(wait::WaitArguments),
     /// Issue, list or revoke the certificates of a secure cluster, or replace its CA
     #[command(after_help = cert::EXAMPLES)]
-    Cert(cert::CertArguments),
+    Cert(With<Required<cert::CertCommand>>),
     /// Create, list or revoke the tokens with which servers join a secure cluster
     #[command(after_help = token::EXAMPLES)]
-    Token(token::TokenArguments),
+    Token(With<Required<token::TokenCommand>>),
 }
 
 /// How a client command ends.

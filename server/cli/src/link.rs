@@ -16,10 +16,10 @@ use quorate_server_base::role_json::service_scope;
 use quorate_types::input;
 use serde_json::{Value, json};
 
-use super::admin::{Signing, once};
+use super::admin::once;
 use super::input_file::read_text;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, progress, seconds, seconds_or_zero};
+use super::{Connection, Ending, Signed, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -41,18 +41,8 @@ const TOKEN_CHECK_TIME: Duration = Duration::from_secs(2);
 /// Longer than the servers share a report, which may be about a link's former token.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
-#[derive(Args, Debug)]
-pub struct LinkArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    signing: Signing,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// Show the region and its links (the default)
     #[command(alias = "status")]
     List,
@@ -85,20 +75,20 @@ enum Action {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Direction {
+pub enum Direction {
     Import,
     Export,
 }
 
 #[derive(Args, Debug)]
-struct Pace {
+pub struct Pace {
     /// How long the move takes; 0 for at once. The servers carry it out, and the command does not wait
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = seconds_or_zero)]
     over: Duration,
 }
 
 #[derive(Args, Debug)]
-struct ExportArguments {
+pub struct ExportArguments {
     /// Name of the other region
     region: String,
     /// All services that it may copy, as NAME or NAMESPACE/NAME. A * stands for any namespace, or the rest of a name
@@ -118,7 +108,7 @@ struct ExportArguments {
 }
 
 #[derive(Args, Debug)]
-struct ImportArguments {
+pub struct ImportArguments {
     /// File with the token, or - for stdin
     #[arg(value_name = "FILE")]
     token: String,
@@ -133,8 +123,8 @@ struct ImportArguments {
     no_wait: bool,
 }
 
-pub(super) async fn run(arguments: LinkArguments) -> Ending {
-    let LinkArguments {
+pub(super) async fn run(arguments: Signed<Action>) -> Ending {
+    let Signed {
         action,
         signing,
         connection,

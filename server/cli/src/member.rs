@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::output::{Format, Printer};
 use super::reach::{self, Unanswered};
 use super::survey::member_statuses;
-use super::{Connection, Ending};
+use super::{Connection, Ending, Required};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -36,14 +36,8 @@ Examples:
   quorate member lead node-3
       Transfer leadership to node-3";
 
-#[derive(Args, Debug)]
-pub struct MemberArguments {
-    #[command(subcommand)]
-    command: MemberCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum MemberCommand {
+pub enum MemberCommand {
     /// List the members; without a quorum, list the last known ones and exit with 7
     List {
         #[command(flatten)]
@@ -103,8 +97,8 @@ enum MemberCommand {
     },
 }
 
-pub(super) async fn run(arguments: MemberArguments) -> Ending {
-    match arguments.command {
+pub(super) async fn run(arguments: Required<MemberCommand>) -> Ending {
+    match arguments.action {
         MemberCommand::List { connection } => match Cluster::try_reach(&connection).await {
             Ok(cluster) => cluster.print().await?,
             Err(unanswered) => {

@@ -10,9 +10,9 @@ use quorate_server_base::failure::{Failure, warn};
 use quorate_server_catalog::catalog::{effect_text, target_text};
 use quorate_types::input;
 
-use super::admin::{Signing, decide, print_signed};
+use super::admin::{decide, print_signed};
 use super::registry_calls::call;
-use super::{Connection, Ending};
+use super::{Connection, Ending, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -29,18 +29,8 @@ covers every namespace, unless --namespace is set to something other than defaul
 
 With or without a subcommand, the active overrides are printed. 'quorate audit' shows who changed them.";
 
-#[derive(Args, Debug)]
-pub struct OverrideArguments {
-    #[command(subcommand)]
-    command: Option<OverrideCommand>,
-    #[command(flatten)]
-    signing: Signing,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum OverrideCommand {
+pub enum OverrideCommand {
     /// Take matching instances out of service
     Out(Target),
     /// Override the weight of matching instances
@@ -66,7 +56,7 @@ enum OverrideCommand {
 
 // None may be empty: a variable that is not set must not mean all.
 #[derive(Args, Debug, Default)]
-struct Target {
+pub struct Target {
     /// Match instances of this service [default: all services]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
@@ -81,7 +71,7 @@ struct Target {
     zone: Option<String>,
 }
 
-pub(super) async fn run(arguments: OverrideArguments) -> Ending {
+pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Ending {
     let connection = &arguments.connection;
     let read = |target: Target| OverrideTarget {
         namespace: match (&target.service, &*connection.namespace) {
@@ -100,7 +90,7 @@ pub(super) async fn run(arguments: OverrideArguments) -> Ending {
             signature: None,
         })
     };
-    let what = arguments.command.map(|command| match command {
+    let what = arguments.action.map(|command| match command {
         OverrideCommand::Out(target) => set(target, Effect::OutOfService(true)),
         OverrideCommand::Weight { weight, target } => set(target, Effect::Weight(weight.into())),
         OverrideCommand::Budget { percent, service } => set(

@@ -11,11 +11,11 @@ use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::probe::syntax::kind_text;
 use serde_json::Value;
 
-use super::admin::{Signing, decide, reach, submit};
+use super::admin::{decide, reach, submit};
 use super::output::{Format, Printer};
 use super::register::instance::{InstanceArguments, ProbeArguments};
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, discover, key, out_of_service};
-use super::{Connection, Ending};
+use super::{Connection, Ending, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -30,18 +30,8 @@ Examples:
 The servers run the probes. Without a subcommand, prints the definitions. 'quorate persistent list' adds each \
 instance's status, and 'quorate why INSTANCE' shows the output of a failed probe.";
 
-#[derive(Args, Debug)]
-pub struct PersistentArguments {
-    #[command(subcommand)]
-    command: Option<PersistentCommand>,
-    #[command(flatten)]
-    signing: Signing,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum PersistentCommand {
+pub enum PersistentCommand {
     /// List the persistent instances of all namespaces, with their status
     List,
     /// Add or update a persistent instance
@@ -56,7 +46,7 @@ enum PersistentCommand {
 }
 
 #[derive(Args, Debug)]
-struct Addition {
+pub struct Addition {
     #[command(flatten)]
     instance: InstanceArguments,
     #[command(flatten)]
@@ -72,10 +62,10 @@ const COLUMNS: [&str; 6] = [
     "interval_ms",
 ];
 
-pub(super) async fn run(arguments: PersistentArguments) -> Ending {
+pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
     let connection = &arguments.connection;
     let printer = Printer::new(connection.output);
-    let what = match arguments.command {
+    let what = match arguments.action {
         None => None,
         Some(PersistentCommand::List) => {
             let all = decide(connection, None, arguments.signing).await?.instances;

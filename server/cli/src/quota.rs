@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Signing, once};
 use super::output::{Format, Printer};
-use super::{Connection, Ending, failure};
+use super::{Connection, Ending, Group, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -33,16 +33,8 @@ Examples:
 
 Lowering a quota removes nothing, and no quota limits root.";
 
-#[derive(Args, Debug)]
-pub struct QuotaArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// List users and namespaces with their use and their limits (the default)
     #[command(alias = "get")]
     List {
@@ -63,13 +55,13 @@ enum Action {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Kind {
+pub enum Kind {
     User,
     Namespace,
 }
 
 #[derive(Args, Debug)]
-struct Target {
+pub struct Target {
     /// Whom the quota limits
     kind: Kind,
     /// Name of the user or the namespace
@@ -77,7 +69,7 @@ struct Target {
 }
 
 #[derive(Args, Debug)]
-struct Set {
+pub struct Set {
     #[command(flatten)]
     target: Target,
     /// Instances in the cluster
@@ -115,7 +107,7 @@ impl Target {
     }
 }
 
-pub(super) async fn run(QuotaArguments { action, connection }: QuotaArguments) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     match action {
         None => list(&connection, None, None).await?,
         Some(Action::List { kind, name }) => list(&connection, kind, name).await?,

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use super::auth::{ROOT, Server};
 use super::output::Format;
-use super::{Connection, Ending};
+use super::{Connection, Ending, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -34,16 +34,8 @@ Examples:
   quorate role grant-service operators discover,operate '*' --all-namespaces
       Set overrides and persistent instances for every service, and move slots";
 
-#[derive(Args, Debug)]
-pub struct RoleArguments {
-    #[command(subcommand)]
-    command: RoleCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum RoleCommand {
+pub enum RoleCommand {
     /// Create a role without rights
     Add(Role),
     /// Show a role's rights on keys and services
@@ -90,14 +82,14 @@ enum RoleCommand {
 }
 
 #[derive(Args, Debug)]
-struct Role {
+pub struct Role {
     /// Role name
     #[arg(value_name = "ROLE")]
     name: String,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum KeyRight {
+pub enum KeyRight {
     /// Get and watch
     Read,
     /// Put and delete
@@ -107,7 +99,7 @@ enum KeyRight {
 }
 
 #[derive(Args, Debug)]
-struct Keys {
+pub struct Keys {
     /// The key, or the first key of the range
     key: OsString,
     /// The end of the range, which is not part of it
@@ -122,7 +114,7 @@ struct Keys {
 }
 
 #[derive(Args, Debug)]
-struct Services {
+pub struct Services {
     /// Service name. A final * makes it a prefix, so '*' is every service
     service: String,
     /// All services whose names start with SERVICE
@@ -133,10 +125,10 @@ struct Services {
     all_namespaces: bool,
 }
 
-pub(super) async fn run(arguments: RoleArguments) -> Ending {
-    let connection = &arguments.connection;
+pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
+    let connection = &command.connection;
     let server = &Server::reach(connection).await?;
-    let (role, outcome) = match arguments.command {
+    let (role, outcome) = match command.arguments.action {
         RoleCommand::Get(Role { name }) => return get(server, name).await,
         RoleCommand::List => {
             let listed = server

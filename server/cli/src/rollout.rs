@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, progress, seconds};
+use super::{Connection, Ending, Group, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,16 +39,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// For how long a wait tolerates that no server responds.
 pub(super) const MAX_OUTAGE: Duration = Duration::from_secs(60);
 
-#[derive(Args, Debug)]
-pub struct RolloutArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// List the latest rollout of each service in --namespace, which may be '*' (the default)
     List,
     /// Start the rollout that the 'rollout' section of the service's policy describes
@@ -72,7 +64,7 @@ enum Action {
 }
 
 #[derive(Args, Debug)]
-struct Subject {
+pub struct Subject {
     /// The service: NAME in --namespace, or NAMESPACE/NAME
     service: String,
     /// Print each step until the rollout ends or pauses, and exit with a code for the result
@@ -84,7 +76,7 @@ struct Subject {
 }
 
 #[derive(Args, Debug)]
-struct Change {
+pub struct Change {
     #[command(flatten)]
     subject: Subject,
     #[command(flatten)]
@@ -92,7 +84,7 @@ struct Change {
 }
 
 #[derive(Args, Debug)]
-struct Shift {
+pub struct Shift {
     #[command(flatten)]
     change: Change,
     /// On a terminal, do not ask before moving calls to a subset without instances, or to a canary that has failed
@@ -100,7 +92,7 @@ struct Shift {
     yes: bool,
 }
 
-pub(super) async fn run(RolloutArguments { action, connection }: RolloutArguments) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     let is_confirmed =
         matches!(&action, Some(Action::Promote { shift, .. } | Action::Abort(shift)) if shift.yes);
     let change = |action, Change { subject, signing }| (subject, Some((action, signing)));

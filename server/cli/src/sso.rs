@@ -11,7 +11,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::auth::Server;
-use super::{Connection, Ending};
+use super::{Ending, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -20,16 +20,8 @@ Examples:
   quorate user add-service shop --no-password && quorate sso bind shop prod/shop
       Pods with the service account shop in the Kubernetes namespace prod log in as shop";
 
-#[derive(Args, Debug)]
-pub struct SsoArguments {
-    #[command(subcommand)]
-    command: SsoCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum SsoCommand {
+pub enum SsoCommand {
     /// Give a role to the members of a group
     Map(Mapping),
     /// Take a role from the members of a group, which ends their streams that need it
@@ -47,7 +39,7 @@ enum SsoCommand {
 }
 
 #[derive(Args, Debug)]
-struct Mapping {
+pub struct Mapping {
     /// Group, exactly as the provider's ID tokens name it
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     group: String,
@@ -56,14 +48,14 @@ struct Mapping {
 }
 
 pub(super) async fn run(
-    SsoArguments {
-        command,
+    With {
+        arguments,
         connection,
-    }: SsoArguments,
+    }: With<Required<SsoCommand>>,
 ) -> Ending {
     let server = Server::reach(&connection).await?;
     let admin = &server.admin;
-    match command {
+    match arguments.action {
         SsoCommand::Map(Mapping { group, role }) => {
             let user = format!("{GROUP_PREFIX}{group}");
             // First, so that a misspelt role leaves no group behind. The role root need not be added.

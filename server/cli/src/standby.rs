@@ -1,6 +1,6 @@
 //! `quorate standby`: shows, begins and ends the state in which only a mirror writes to a cluster.
 
-use clap::{Args, Subcommand, value_parser};
+use clap::{Subcommand, value_parser};
 use futures::future::join_all;
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::StatusRequest;
@@ -16,7 +16,7 @@ use quorate_server_base::standby_lag::Lag;
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
 use super::reach::{connect, first};
-use super::{Connection, Ending};
+use super::{Connection, Ending, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -35,16 +35,8 @@ keys, leases, locks and elections. Promotion does not stop the old primary: make
 /// More revisions than a standby can be behind: a day of 10,000 writes a second.
 const DEFAULT_BUMP: &str = "1000000000";
 
-#[derive(Args, Debug)]
-pub struct StandbyArguments {
-    #[command(subcommand)]
-    action: Option<Action>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// Show the cluster's state, its source and its lag (the default)
     Status,
     /// Make a standby accept writes; its mirror can no longer write, and its leases get their full TTL
@@ -76,8 +68,7 @@ enum Action {
     },
 }
 
-pub(super) async fn run(arguments: StandbyArguments) -> Ending {
-    let StandbyArguments { action, connection } = arguments;
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     let action = action.unwrap_or(Action::Status);
     require_one_cluster(&connection).await?;
     let (server, before) = reach(&connection, matches!(action, Action::Status)).await?;

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::admin::answer;
 use super::cert::{call, reach};
 use super::output::{Format, Printer};
-use super::{Connection, Ending, seconds};
+use super::{Connection, Ending, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -36,16 +36,8 @@ receives all data and the CA's key, so treat a member's token like a root creden
 /// Keeps the token short enough to copy.
 const MAX_ADDRESSES: usize = 5;
 
-#[derive(Args, Debug)]
-pub struct TokenArguments {
-    #[command(subcommand)]
-    command: TokenCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum TokenCommand {
+pub enum TokenCommand {
     /// Create a join token and print it. It cannot be shown again
     Create(CreateArguments),
     /// List the tokens that have not expired
@@ -66,7 +58,7 @@ enum TokenCommand {
 }
 
 #[derive(Args, Debug)]
-struct CreateArguments {
+pub struct CreateArguments {
     /// How long the token is valid, at most 30d, or 3650d for edge nodes [default: 1h, or 365d for edge nodes]
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     ttl: Option<Duration>,
@@ -97,11 +89,11 @@ fn roles() -> PossibleValuesParser {
     PossibleValuesParser::new(members.chain([edge]))
 }
 
-pub(super) async fn run(arguments: TokenArguments) -> Ending {
-    let connection = &arguments.connection;
+pub(super) async fn run(command: With<Required<TokenCommand>>) -> Ending {
+    let connection = &command.connection;
     let printer = Printer::new(connection.output);
     let (server, _) = reach(connection).await?;
-    let tokens = match arguments.command {
+    let tokens = match command.arguments.action {
         TokenCommand::Create(create) => {
             let request = CreateJoinTokenRequest {
                 ttl_seconds: create.ttl().as_secs(),

@@ -20,7 +20,7 @@ use serde_json::json;
 use super::auth::Server;
 use super::output::Format;
 use super::registry_calls::key;
-use super::{Connection, Ending, role};
+use super::{Ending, Required, With, role};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -30,16 +30,8 @@ Examples:
   quorate user add-service shop --new-password-file shop.password
       Create a user and a role that may register the service shop and discover all services";
 
-#[derive(Args, Debug)]
-pub struct UserArguments {
-    #[command(subcommand)]
-    command: UserCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum UserCommand {
+pub enum UserCommand {
     /// Create a user
     Add {
         /// User name
@@ -84,7 +76,7 @@ enum UserCommand {
 }
 
 #[derive(Args, Debug)]
-struct Membership {
+pub struct Membership {
     /// User name
     name: String,
     /// Role name
@@ -92,7 +84,7 @@ struct Membership {
 }
 
 #[derive(Args, Debug)]
-struct NewPassword {
+pub struct NewPassword {
     /// Read the new password from the first line of this file, or of standard input for - [default: a prompt on a
     /// terminal, otherwise standard input]
     #[arg(long, value_name = "FILE")]
@@ -104,7 +96,7 @@ struct NewPassword {
 }
 
 #[derive(Args, Debug)]
-struct FirstPassword {
+pub struct FirstPassword {
     #[command(flatten)]
     password: NewPassword,
     /// Set no password: the user logs in with a client certificate that has its name as the common name
@@ -112,9 +104,9 @@ struct FirstPassword {
     no_password: bool,
 }
 
-pub(super) async fn run(arguments: UserArguments) -> Ending {
-    let server = &Server::reach(&arguments.connection).await?;
-    match arguments.command {
+pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
+    let server = &Server::reach(&command.connection).await?;
+    match command.arguments.action {
         UserCommand::Add { name, password } => {
             if name.starts_with(PERSON_PREFIX) && !password.no_password {
                 let why =
@@ -141,7 +133,7 @@ pub(super) async fn run(arguments: UserArguments) -> Ending {
         }
         UserCommand::AddService { service, password } => {
             let request = CreateServiceIdentityRequest {
-                service: Some(key(&arguments.connection, &service)),
+                service: Some(key(&command.connection, &service)),
                 password: password.read(&service)?,
             };
             let created = server

@@ -1,6 +1,6 @@
 //! `quorate xds status`: the xDS clients of all members, and the updates that they have rejected.
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use futures::future::join_all;
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{Member, MemberListRequest};
@@ -15,7 +15,7 @@ use super::admin::{query, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::connect;
-use super::{Connection, Ending};
+use super::{Connection, Ending, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -28,16 +28,8 @@ Exits with 1 if a client has rejected an update, or a member's clients could not
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
-#[derive(Args, Debug)]
-pub struct XdsArguments {
-    #[command(subcommand)]
-    action: Action,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// List the connected xDS clients, and the updates that they have rejected
     #[command(after_help = EXAMPLES)]
     Status {
@@ -46,8 +38,13 @@ enum Action {
     },
 }
 
-pub(super) async fn run(XdsArguments { action, connection }: XdsArguments) -> Ending {
-    let Action::Status { service } = action;
+pub(super) async fn run(
+    With {
+        arguments,
+        connection,
+    }: With<Required<Action>>,
+) -> Ending {
+    let Action::Status { service } = arguments.action;
     let mut parameters = url::form_urlencoded::Serializer::new(String::new());
     if let Some(name) = service {
         let key = service_key(&connection, &name)?;

@@ -38,14 +38,10 @@ const MAX_CREDENTIALS_BYTES: usize = 16 << 10;
 const MIN_KEEP: Duration = Duration::from_secs(3);
 const MAX_DURATION: Duration = Duration::from_secs(3_600);
 
-#[derive(Args, Debug)]
-pub struct BridgeArguments {
-    #[command(subcommand)]
-    pub(super) command: Command,
-}
+pub(crate) type BridgeArguments = quorate_server_cli::Required<Command>;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub enum Command {
     /// Copy instances in both directions, and configurations from Nacos, until interrupted
     #[command(after_help = EXAMPLES)]
     Run(Box<RunArguments>),
@@ -63,7 +59,7 @@ pub(super) enum Command {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct RunArguments {
+pub struct RunArguments {
     #[command(flatten)]
     pub(super) old: OldArguments,
     /// Comma-separated URLs of the old registry's servers
@@ -93,7 +89,7 @@ pub(super) struct RunArguments {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct RemoveArguments {
+pub struct RemoveArguments {
     #[command(flatten)]
     pub(super) old: OldArguments,
     /// Comma-separated URLs of the old registry's servers. Without them, only Quorate's copies are removed

@@ -84,7 +84,7 @@ fn prefix(context: &Context, subject: &str) -> String {
 pub(super) async fn run(mut with: With<BridgeArguments>) -> Ending {
     let key = ServiceKey::new(&with.connection.namespace, "any");
     with.connection.namespace = key.map_err(|error| failure(&error))?.namespace().into();
-    let command = async |context: &Context, given: BridgeArguments| match given.command {
+    let command = async |context: &Context, given: BridgeArguments| match given.action {
         Command::Run(arguments) => Box::pin(copy(context, &arguments)).await,
         Command::Status { name, wait } => {
             Box::pin(status::run(context, name.as_deref(), wait)).await

@@ -27,7 +27,7 @@ The bootstrap has this command's endpoints and the paths of its TLS files, so ru
 NAME, it contacts no server. Changes of the document, of policies and of instances need no new bootstrap.";
 
 #[derive(Args, Debug)]
-pub(super) struct GatewayArguments {
+pub struct GatewayArguments {
     /// Name of the gateway, or NAMESPACE/NAME [default: the only gateway of the namespace]
     name: Option<String>,
     /// Address for HTTP

@@ -7,20 +7,14 @@ mod sidecar;
 
 use std::net::{IpAddr, SocketAddr};
 
-use clap::{Args, Subcommand};
-use quorate_server_cli::{Connection, Ending, With};
+use clap::Subcommand;
+use quorate_server_cli::{Ending, With};
 use quorate_types::input;
 
-#[derive(Args, Debug)]
-pub struct EnvoyArguments {
-    #[command(subcommand)]
-    action: Action,
-    #[command(flatten)]
-    connection: Connection,
-}
+pub(crate) type EnvoyArguments = quorate_server_cli::Required<Action>;
 
 #[derive(Debug, Subcommand)]
-enum Action {
+pub enum Action {
     /// Print the bootstrap of an Envoy that serves a gateway document
     #[command(after_help = gateway::EXAMPLES)]
     Gateway(Box<gateway::GatewayArguments>),
@@ -36,8 +30,13 @@ Examples:
   quorate envoy sidecar --service shop --port 8080 --upstream orders=9001 -- ./shop
       Run ./shop behind a sidecar; it calls the service 'orders' at 127.0.0.1:9001";
 
-pub(super) async fn run(EnvoyArguments { action, connection }: EnvoyArguments) -> Ending {
-    match action {
+pub(super) async fn run(
+    With {
+        arguments,
+        connection,
+    }: With<EnvoyArguments>,
+) -> Ending {
+    match arguments.action {
         Action::Gateway(arguments) => gateway::run(&connection, *arguments).await,
         Action::Sidecar(arguments) => {
             let arguments = *arguments;

@@ -51,7 +51,7 @@ const SLOW_START: Duration = Duration::from_secs(10);
         .help("Health check of the program: tcp, http:/PATH, grpc or grpc:SERVICE")),
     mut_args(with_default_probe),
 )]
-pub(super) struct SidecarArguments {
+pub struct SidecarArguments {
     /// Address at which the program listens; a port alone is on 127.0.0.1
     #[arg(long, value_name = "[IP:]PORT", value_parser = super::local)]
     port: SocketAddr,

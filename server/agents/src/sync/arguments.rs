@@ -31,14 +31,10 @@ the services, and 'readwrite' on the key prefix /_quorate/sync/.";
 /// Each namespace takes two connections to the API server.
 const MAX_NAMESPACES: usize = 100;
 
-#[derive(Args, Debug)]
-pub struct SyncArguments {
-    #[command(subcommand)]
-    pub(super) source: Source,
-}
+pub(crate) type SyncArguments = quorate_server_cli::Required<Source>;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Source {
+pub enum Source {
     /// Register a Kubernetes cluster's EndpointSlices as instances, until interrupted
     #[command(after_help = EXAMPLES)]
     Kubernetes(Box<KubernetesArguments>),
@@ -48,7 +44,7 @@ pub(super) enum Source {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct KubernetesArguments {
+pub struct KubernetesArguments {
     /// Name of the Kubernetes cluster, which marks its instances. No two clusters may share one
     #[arg(long, value_name = "NAME", value_parser = cluster)]
     pub(super) cluster: String,

@@ -41,7 +41,7 @@ const MAX_RESPONSE_BYTES: usize = 64 << 10;
 type Counts = BTreeMap<String, u32>;
 
 #[derive(Args, Debug)]
-pub(super) struct MembersArguments {
+pub struct MembersArguments {
     /// Names of the StatefulSets. Each pod is the member of the same name
     #[arg(required = true, value_name = "STATEFULSET", value_parser = object_name)]
     stateful_sets: Vec<String>,

@@ -74,7 +74,7 @@ impl Term {
 
 pub(super) async fn run(with: With<SyncArguments>) -> Ending {
     let connection = with.connection;
-    match with.arguments.source {
+    match with.arguments.action {
         Source::Members(arguments) => Box::pin(members::run(&arguments, &connection)).await,
         Source::Kubernetes(arguments) => {
             let arguments = *arguments;

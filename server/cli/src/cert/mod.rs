@@ -25,7 +25,7 @@ use self::destination::Destination;
 use super::admin::answer;
 use super::output::Printer;
 use super::reach::first;
-use super::{Connection, Ending, seconds};
+use super::{Connection, Ending, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,16 +39,8 @@ Examples:
 The cluster must run with --secure. A credentials file holds a key, its certificate and the CA; pass it with \
 --credentials or QUORATE_CREDENTIALS. The key is created on this machine, and is not sent anywhere.";
 
-#[derive(Args, Debug)]
-pub struct CertArguments {
-    #[command(subcommand)]
-    command: CertCommand,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum CertCommand {
+pub enum CertCommand {
     /// Write a credentials file for a service or a user
     Issue(IssueArguments),
     /// List the issued certificates that have not expired
@@ -67,7 +59,7 @@ enum CertCommand {
 }
 
 #[derive(Debug, Subcommand)]
-enum CaCommand {
+pub enum CaCommand {
     /// Print the trusted CA certificates as PEM
     Print,
     /// Step 1: create a second CA, which is trusted but does not sign yet
@@ -80,7 +72,7 @@ enum CaCommand {
 
 #[derive(Args, Debug)]
 #[command(group(clap::ArgGroup::new("holder").required(true).args(["service", "for_user"])))]
-struct IssueArguments {
+pub struct IssueArguments {
     /// Service, in --namespace, that the holder may register as. Its identity is created if necessary
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
@@ -97,7 +89,7 @@ struct IssueArguments {
 
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
-struct RevokeArguments {
+pub struct RevokeArguments {
     /// Serial number, as in 'quorate cert list'
     #[arg(value_parser = serial_number)]
     serial: Option<Serial>,
@@ -127,9 +119,9 @@ fn serial_number(text: &str) -> Result<Serial, String> {
     Ok(Serial(digits.rchunks(2).rev().map(byte).collect()))
 }
 
-pub(super) async fn run(arguments: CertArguments) -> Ending {
-    let connection = &arguments.connection;
-    match arguments.command {
+pub(super) async fn run(command: With<Required<CertCommand>>) -> Ending {
+    let connection = &command.connection;
+    match command.arguments.action {
         CertCommand::Issue(arguments) => issue(connection, arguments).await?,
         CertCommand::List => {
             let (server, _) = reach(connection).await?;

@@ -12,7 +12,7 @@ use super::destination::Destination;
 use super::local;
 
 #[derive(Args, Debug)]
-pub(super) struct RootArguments {
+pub struct RootArguments {
     /// Data directory of a member, which may be running
     #[arg(
         long,
@@ -34,7 +34,7 @@ pub(super) struct RootArguments {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct CreateCaArguments {
+pub struct CreateCaArguments {
     /// File to write the certificate to. It is valid for ten years
     #[arg(long, value_name = "FILE", default_value = "ca.pem")]
     cert_file: PathBuf,

@@ -24,7 +24,7 @@ const WIDTH: usize = 64;
 
 #[derive(Args, Debug)]
 #[group(id = "config-change")]
-pub(super) struct Options {
+pub struct Options {
     /// Show the changes, with their values, and write nothing
     #[arg(long)]
     dry_run: bool,

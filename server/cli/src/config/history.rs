@@ -30,7 +30,7 @@ const REPLAY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 #[derive(Args, Debug)]
 #[group(id = "config-history")]
-pub(super) struct Options {
+pub struct Options {
     /// Number of revisions to list
     #[arg(long, value_name = "COUNT", default_value = "20", value_parser = limit)]
     limit: usize,

@@ -19,7 +19,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
 use super::input_file::{file_name, read_text};
-use super::{Context, Ending, failure};
+use super::{Context, Ending, Required, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -54,14 +54,8 @@ out. A prefix that has the keys of a queue or a scheduled job cannot be imported
 /// A prefix that has outgrown what the SDKs accept must still be readable, so that it can be repaired.
 const SIZE_FACTOR: usize = 10;
 
-#[derive(Args, Debug)]
-pub struct ConfigArguments {
-    #[command(subcommand)]
-    command: ConfigCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum ConfigCommand {
+pub enum ConfigCommand {
     #[command(flatten)]
     Document(Box<super::documents::Command>),
     /// Print the keys under a prefix as a JSON object; exits with 6 if there are none
@@ -110,7 +104,7 @@ enum ConfigCommand {
 }
 
 #[derive(Args, Debug)]
-struct Prefix {
+pub struct Prefix {
     /// The directory of the keys, such as shop/config
     #[arg(value_parser = directory)]
     prefix: String,
@@ -187,8 +181,8 @@ impl Stored {
     }
 }
 
-pub(super) async fn run(context: &Context, arguments: ConfigArguments) -> Ending {
-    match arguments.command {
+pub(super) async fn run(context: &Context, arguments: Required<ConfigCommand>) -> Ending {
+    match arguments.action {
         ConfigCommand::Document(command) => {
             Box::pin(super::documents::run(context, *command)).await
         }

@@ -17,7 +17,7 @@ use crate::admin::Signing;
 use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
-pub(crate) struct Action {
+pub struct Action {
     #[command(flatten)]
     name: Name,
     /// Exit with 8 unless this version is the draft or the release in question, or else the current one
@@ -28,7 +28,7 @@ pub(crate) struct Action {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Awaited {
+pub struct Awaited {
     #[command(flatten)]
     action: Action,
     #[command(flatten)]
@@ -99,7 +99,7 @@ impl Plan {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Release {
+pub struct Release {
     #[command(flatten)]
     awaited: Awaited,
     #[command(flatten)]
@@ -109,7 +109,7 @@ pub(crate) struct Release {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Revert {
+pub struct Revert {
     #[command(flatten)]
     awaited: Awaited,
     /// Version to restore [default: the one that was current before; after a rollback, a terminal asks first]
@@ -121,7 +121,7 @@ pub(crate) struct Revert {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Delete {
+pub struct Delete {
     #[command(flatten)]
     action: Action,
     /// Also delete its versions and secrets, which cannot be undone

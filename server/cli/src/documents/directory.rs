@@ -25,7 +25,7 @@ const BASES_FILE: &str = ".quorate-versions.json";
 pub(super) type Bases = BTreeMap<String, u64>;
 
 #[derive(Args, Debug)]
-pub(crate) struct Push {
+pub struct Push {
     /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files, and links to directories outside it, are left out with a warning
     #[arg(value_name = "DIR")]
     directory: PathBuf,
@@ -46,7 +46,7 @@ pub(crate) struct Push {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Pull {
+pub struct Pull {
     /// Directory to write to, created if necessary. Files of other names stay
     #[arg(value_name = "DIR")]
     directory: PathBuf,

@@ -34,7 +34,7 @@ use super::admin::once;
 use super::{Context, Ending, failure};
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {
+pub enum Command {
     /// Check a file, and store it as a version of a document
     Publish(publish::Publish),
     /// Publish the files of a directory as the documents of --namespace: all of them, or none
@@ -96,7 +96,7 @@ pub(super) enum Command {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct Name {
+pub struct Name {
     /// The document: NAME in --namespace, or NAMESPACE/NAME
     document: String,
 }

@@ -26,7 +26,7 @@ use crate::output::Format;
 use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
-pub(crate) struct Publish {
+pub struct Publish {
     /// The content, in UTF-8; - reads stdin. Without it, only the other settings of --name change
     #[arg(required_unless_present = "name")]
     file: Option<PathBuf>,

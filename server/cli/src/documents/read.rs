@@ -21,7 +21,7 @@ use crate::output::Format;
 use crate::{Connection, Context, Ending};
 
 #[derive(Args, Debug)]
-pub(crate) struct Get {
+pub struct Get {
     #[command(flatten)]
     name: Name,
     /// Print this version [default: the current one]
@@ -38,7 +38,7 @@ pub(crate) struct Get {
 }
 
 #[derive(Args, Debug)]
-pub(crate) struct Diff {
+pub struct Diff {
     #[command(flatten)]
     name: Name,
     /// Check this file, and compare the current version with it; - reads stdin

@@ -15,7 +15,7 @@ use crate::output::Format;
 use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
-pub(crate) struct Search {
+pub struct Search {
     /// A part of one line, such as a host name. It is not a pattern, and never matches the value of a secret
     text: String,
     /// Distinguish upper and lower case

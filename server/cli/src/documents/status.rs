@@ -26,7 +26,7 @@ use crate::{Context, Ending, progress, seconds};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 #[derive(Args, Debug)]
-pub(crate) struct Status {
+pub struct Status {
     #[command(flatten)]
     name: Name,
     /// List at most this many listeners; all are counted

@@ -32,7 +32,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const BACKOFF_SECONDS: [u64; 4] = [5, 15, 45, 60];
 
 #[derive(Args, Debug)]
-pub(crate) struct Watch {
+pub struct Watch {
     #[command(flatten)]
     name: Name,
     /// Gets the document with its inherited values and its secrets. It is replaced in one step, or in place if it is a mount

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::command::Signals;
 use super::kv::standard_input;
 use super::output::{Format, bytes};
-use super::{Context, Ending, progress, seconds_or_zero};
+use super::{Context, Ending, Required, progress, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -42,15 +42,8 @@ const GROUP_VARIABLE: &str = "QUORATE_PARTITION_GROUP";
 const NAME_VARIABLE: &str = "QUORATE_PARTITION_NAME";
 const TOKEN_VARIABLE: &str = "QUORATE_PARTITION_TOKEN";
 
-#[derive(Args, Debug)]
-#[command(subcommand_required = true, arg_required_else_help = true)]
-pub struct PartitionsArguments {
-    #[command(subcommand)]
-    command: PartitionsCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum PartitionsCommand {
+pub enum PartitionsCommand {
     /// Be a worker of a group: run a command for each partition that this worker owns
     #[command(after_help = worker::HELP)]
     Run(Box<worker::RunArguments>),
@@ -98,14 +91,14 @@ enum PartitionsCommand {
 }
 
 #[derive(Args, Debug)]
-struct Group {
+pub struct Group {
     /// Group name
     #[arg(value_name = "GROUP")]
     name: String,
 }
 
 #[derive(Args, Debug)]
-struct Named {
+pub struct Named {
     #[command(flatten)]
     group: Group,
     /// Partition name; in a group with a count, its number from 0
@@ -113,7 +106,7 @@ struct Named {
 }
 
 #[derive(Args, Debug)]
-struct Names {
+pub struct Names {
     #[command(flatten)]
     group: Group,
     /// Partition names, each of at most 128 bytes
@@ -158,12 +151,12 @@ impl Names {
     }
 }
 
-pub(super) async fn run(context: &Context, arguments: PartitionsArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: Required<PartitionsCommand>) -> Ending {
     let report = |group: Group, result: &str| {
         let json = json!({ "name": group.name, "result": result });
         context.printer.step(&[result], &json)
     };
-    match arguments.command {
+    match arguments.action {
         PartitionsCommand::Run(arguments) => {
             return Box::pin(worker::run(context, &arguments)).await;
         }

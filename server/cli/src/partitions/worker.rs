@@ -45,7 +45,7 @@ On a signal, the worker hands all its partitions over and exits with 0. A second
 5 more seconds. If the command cannot be started, the worker hands over and exits with 127.";
 
 #[derive(Args, Debug)]
-pub(super) struct RunArguments {
+pub struct RunArguments {
     #[command(flatten)]
     group: Group,
     /// Number of partitions, from 1 to 16384; all workers must pass the same [default: the names that are added]

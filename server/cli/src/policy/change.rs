@@ -21,7 +21,7 @@ use crate::output::{Format, Printer};
 use crate::{Connection, Ending};
 
 #[derive(Args, Debug)]
-pub(super) struct Options {
+pub struct Options {
     /// Change nothing; show the differences, how recent traffic would shift, and which routes would be empty
     #[arg(long, conflicts_with_all = ["wait", "timeout", "require_all"])]
     dry_run: bool,
@@ -41,7 +41,7 @@ pub(super) struct Options {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct DiffArguments {
+pub struct DiffArguments {
     /// A file, - for stdin, or a service whose revisions to compare
     #[arg(value_name = "FILE|SERVICE")]
     subject: String,

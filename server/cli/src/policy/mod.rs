@@ -9,7 +9,7 @@ mod status;
 
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quorate_policy::Scope;
 use quorate_proto::v1::ServiceKey;
 use quorate_server_base::failure::{Failure, warn};
@@ -20,7 +20,7 @@ use quorate_types::input;
 
 use super::input_file::{file_name, read_text};
 use super::output::Printer;
-use super::{Connection, Ending, failure};
+use super::{Connection, Ending, Group, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -36,16 +36,8 @@ Examples:
 SERVICE is a name in --namespace, or NAMESPACE/NAME. 'NAMESPACE/*' is the defaults of a namespace. Without a \
 subcommand, the policies of all namespaces are listed.";
 
-#[derive(Args, Debug)]
-pub struct PolicyArguments {
-    #[command(subcommand)]
-    command: Option<PolicyCommand>,
-    #[command(flatten)]
-    connection: Connection,
-}
-
 #[derive(Debug, Subcommand)]
-enum PolicyCommand {
+pub enum PolicyCommand {
     /// Store the documents of a file: all of them, or none
     Apply {
         /// YAML documents separated by ---, or JSON; - reads stdin
@@ -112,10 +104,10 @@ enum PolicyCommand {
     Schema,
 }
 
-pub(super) async fn run(arguments: PolicyArguments) -> Ending {
-    let connection = &arguments.connection;
+pub(super) async fn run(Group { action, connection }: Group<PolicyCommand>) -> Ending {
+    let connection = &connection;
     let key = |name: String| scope(connection, &name).map(|scope| key_of(&scope));
-    match arguments.command.unwrap_or(PolicyCommand::List) {
+    match action.unwrap_or(PolicyCommand::List) {
         PolicyCommand::Apply { file, options } => change::apply(connection, &file, options).await,
         PolicyCommand::Get {
             service,

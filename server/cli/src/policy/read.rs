@@ -19,7 +19,7 @@ use crate::output::{Format, Printer};
 use crate::{Connection, Ending, rollout};
 
 #[derive(Args, Debug)]
-pub(super) struct ExplainArguments {
+pub struct ExplainArguments {
     /// The called service
     service: String,
     /// The calling service [default: an unnamed caller]

@@ -28,7 +28,7 @@ const CONCURRENT_QUERIES: usize = 16;
 const NAMED_EDGES: usize = 5;
 
 #[derive(Args, Debug)]
-pub(super) struct Waiting {
+pub struct Waiting {
     /// Wait until every connected client that supports policies has it in force; exit with 8 on a timeout
     #[arg(long)]
     wait: bool,

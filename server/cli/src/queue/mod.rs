@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::command::Signals;
 use super::output::{Format, bytes, object};
-use super::{Context, Ending, held, progress, seconds, seconds_or_zero};
+use super::{Context, Ending, Required, held, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -32,15 +32,8 @@ Examples:
 Settings are stored with the queue. A command that leaves one out follows the stored value, and one that states \
 another exits with 8.";
 
-#[derive(Args, Debug)]
-#[command(subcommand_required = true, arg_required_else_help = true)]
-pub struct QueueArguments {
-    #[command(subcommand)]
-    command: QueueCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum QueueCommand {
+pub enum QueueCommand {
     /// Add an item, or one for each line of stdin
     Put(put::PutArguments),
     /// Print the next item and acknowledge it; exits with 8 after the timeout
@@ -75,7 +68,7 @@ enum QueueCommand {
 }
 
 #[derive(Args, Debug)]
-struct Name {
+pub struct Name {
     /// Queue name
     #[arg(value_name = "QUEUE")]
     queue: String,
@@ -83,7 +76,7 @@ struct Name {
 
 /// A queue's name, and the settings that a command states.
 #[derive(Args, Debug)]
-struct Stated {
+pub struct Stated {
     #[command(flatten)]
     name: Name,
     /// Set an item aside after this many failed deliveries [default: as stored, or 10]
@@ -101,7 +94,7 @@ struct Stated {
 }
 
 #[derive(Args, Debug)]
-struct Consumer {
+pub struct Consumer {
     #[command(flatten)]
     stated: Stated,
     /// How long to wait for an item; 0 does not wait [default: no limit]
@@ -143,12 +136,12 @@ impl Consumer {
     }
 }
 
-pub(super) async fn run(context: &Context, arguments: QueueArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) -> Ending {
     let report = |name: Name, result: &str| {
         let json = json!({ "name": name.queue, "result": result });
         context.printer.step(&[result], &json)
     };
-    match arguments.command {
+    match arguments.action {
         QueueCommand::Put(arguments) => put::run(context, arguments).await?,
         QueueCommand::Take(consumer) => take(context, &consumer).await?,
         QueueCommand::Run(arguments) => return Box::pin(worker::run(context, arguments)).await,

@@ -13,7 +13,7 @@ use super::{Context, Stated, progress, report_count, seconds_or_zero};
 use crate::kv::{MOST_INPUT, standard_input};
 
 #[derive(Args, Debug)]
-pub(super) struct PutArguments {
+pub struct PutArguments {
     #[command(flatten)]
     stated: Stated,
     /// The item, or - to read it from stdin

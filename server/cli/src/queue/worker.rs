@@ -34,7 +34,7 @@ The worker's exit code is 0 if every delivery succeeded, and otherwise that of t
 for a lost claim.";
 
 #[derive(Args, Debug)]
-pub(super) struct RunArguments {
+pub struct RunArguments {
     #[command(flatten)]
     consumer: Consumer,
     /// Exit after this many deliveries [default: no limit]

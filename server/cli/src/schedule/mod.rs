@@ -6,7 +6,7 @@ mod replica;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use quorate::kv::RangeOptions;
 use quorate::schedule::JobRun;
 use quorate_server_base::failure::{Exit, Failure};
@@ -16,7 +16,7 @@ use quorate_types::input;
 use serde_json::Value;
 
 use super::output::{Format, object};
-use super::{Context, Ending, progress, seconds};
+use super::{Context, Ending, Required, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -31,15 +31,8 @@ Examples:
 
 The SDKs' schedules are the same jobs. If cron or another scheduler starts the command, use 'quorate once'.";
 
-#[derive(Args, Debug)]
-#[command(subcommand_required = true, arg_required_else_help = true)]
-pub struct ScheduleArguments {
-    #[command(subcommand)]
-    command: ScheduleCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum ScheduleCommand {
+pub enum ScheduleCommand {
     /// Be a replica of a job: run a command at each scheduled time that no other replica takes
     #[command(after_help = replica::HELP)]
     Run(replica::RunArguments),
@@ -66,8 +59,8 @@ enum ScheduleCommand {
     },
 }
 
-pub(super) async fn run(context: &Context, arguments: ScheduleArguments) -> Ending {
-    match arguments.command {
+pub(super) async fn run(context: &Context, arguments: Required<ScheduleCommand>) -> Ending {
+    match arguments.action {
         ScheduleCommand::Run(arguments) => return Box::pin(replica::run(context, arguments)).await,
         ScheduleCommand::List { prefix } => {
             Box::pin(list::run(context, &prefix.unwrap_or_default())).await?

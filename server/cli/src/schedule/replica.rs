@@ -36,7 +36,7 @@ The replica ends on a signal, which it passes to the command. That run is not re
 takes it over, and the exit code is the command's, or 1 instead of 0. Between runs, the exit code is 0.";
 
 #[derive(Args, Debug)]
-pub(super) struct RunArguments {
+pub struct RunArguments {
     /// Job name
     name: String,
     /// A cron expression of five fields, or of six with seconds first; or a period such as 15m, which counts from 1970

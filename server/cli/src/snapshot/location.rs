@@ -26,7 +26,7 @@ fn parse_id(text: &str) -> Result<u64, &'static str> {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct ListArguments {
+pub struct ListArguments {
     /// Directory or s3://BUCKET/PREFIX, as in the servers' --backup-to
     location: PathBuf,
     /// List each backup instead of the ranges

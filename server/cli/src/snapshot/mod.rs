@@ -24,7 +24,7 @@ use self::encryption::IdentityFlag;
 use self::replay::Reached;
 use self::work::Cancellation;
 use super::output::{Output, Printer};
-use super::{Connection, Ending};
+use super::{Connection, Ending, Required};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -54,14 +54,8 @@ contain instances registered by clients. Status and restore also take the snapsh
 A save or restore that is interrupted by a signal, such as Ctrl-C, removes what it has written, and exits with 128 plus \
 the signal's number.";
 
-#[derive(Args, Debug)]
-pub struct SnapshotArguments {
-    #[command(subcommand)]
-    command: SnapshotCommand,
-}
-
 #[derive(Debug, Subcommand)]
-enum SnapshotCommand {
+pub enum SnapshotCommand {
     /// Save a snapshot of a running server to a file
     Save(SaveArguments),
     /// Verify a snapshot file and print a summary
@@ -75,7 +69,7 @@ enum SnapshotCommand {
 }
 
 #[derive(Args, Debug)]
-struct SaveArguments {
+pub struct SaveArguments {
     /// File to write. An existing file is replaced only after the snapshot is complete and verified
     file: PathBuf,
     /// Format of the file
@@ -115,7 +109,7 @@ impl HashFlag {
 }
 
 #[derive(Args, Debug)]
-struct StatusArguments {
+pub struct StatusArguments {
     /// Snapshot file, of Quorate or of etcd 3.4 to 3.7
     file: PathBuf,
     #[command(flatten)]
@@ -126,9 +120,9 @@ struct StatusArguments {
     output: Output,
 }
 
-pub(super) async fn run(arguments: SnapshotArguments) -> Ending {
+pub(super) async fn run(arguments: Required<SnapshotCommand>) -> Ending {
     let mut cancellation = Cancellation::new()?;
-    let (format, summary) = match arguments.command {
+    let (format, summary) = match arguments.action {
         SnapshotCommand::Save(SaveArguments {
             file,
             format,

@@ -12,7 +12,7 @@ use crate::Ending;
 use crate::output::{Output, Printer};
 
 #[derive(Args, Debug)]
-pub(super) struct RehearseArguments {
+pub struct RehearseArguments {
     #[command(flatten)]
     source: Source,
     /// Directory in which to restore; it needs room for about twice the data [default: TMPDIR, or /tmp]

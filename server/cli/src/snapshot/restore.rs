@@ -45,7 +45,7 @@ pub(super) struct Source {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct RestoreArguments {
+pub struct RestoreArguments {
     #[command(flatten)]
     source: Source,
     /// Data directory to fill. It must be new or empty; lost+found and dot files may be in it
