@@ -174,7 +174,8 @@ def read_prometheus(node, service):
 
 def read_consul(node, service):
     entries = request(node, CONSUL, "GET", f"/v1/health/service/{service}?passing")
-    return {"{Address}:{Port}".format(**one["Service"]) for one in entries}
+    # As in Consul, a service without an address has its node's.
+    return {f"{one['Service']['Address'] or one['Node']['Address']}:{one['Service']['Port']}" for one in entries}
 
 
 def read_nacos(node, service):

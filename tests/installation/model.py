@@ -79,6 +79,8 @@ class Model:
         """Every node agrees. From now on, a view has all that stays callable, and nothing that was removed before."""
         views = [(region, service) for region in (HOME, OTHER) for service in SERVICES]
         self.bounds = {view: (self.callable(*view), self.callable(*view)) for view in views}
+        #: A node may learn that an override has ended before it learns that an instance below it has gone.
+        self.settled_instances = set(self.instances)
         #: Applications with a new client, whose first views may be incomplete.
         self.redeployed = set()
 
@@ -86,7 +88,7 @@ class Model:
         """Widens the bounds for a change that is on its way. Changes may reach a node in any order."""
         for (region, service), (least, most) in self.bounds.items():
             kept = self.callable(region, service) & self.local(region, service)
-            known = {one.address for one in self.instances if one.service == service}
+            known = {one.address for one in self.instances | self.settled_instances if one.service == service}
             self.bounds[region, service] = (least & (kept - self.doubtful()), most | known)
 
     def doubtful(self):

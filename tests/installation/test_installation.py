@@ -59,6 +59,19 @@ def test_a_view_may_lag_until_the_installation_has_settled():
             model.check_view(HOME, "shop", seen, "a node")
 
 
+def test_a_removal_may_arrive_after_the_end_of_an_override():
+    model, hidden = Model(), Instance(HOME, "shop", "host", 1, "a", "persistent")
+    model.instances, model.overrides = {hidden}, {("host", "host")}
+    model.settled()
+    for changed in model.instances, model.overrides:
+        changed.clear()
+        model.changing()
+    model.check_view(HOME, "shop", {hidden.address}, "a node")
+    model.settled()
+    with pytest.raises(Violation):
+        model.check_view(HOME, "shop", {hidden.address}, "a node")
+
+
 def test_a_failed_write_takes_effect_at_most_once():
     key = Register(pending={"failed", "first", "second"})
     for value in "first", "failed", "failed", "second":
