@@ -14,7 +14,7 @@ use quorate_proto::snapshot::{End, Part};
 use quorate_store::snapshot::{HashCheck, RevisionBump, inspect_snapshot, restore_snapshot};
 use quorate_store::{AppliedMark, ApplyBatch, CommandWithTime, Store, StoreOptions};
 use sha2::{Digest, Sha256};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::Target;
 use crate::input::Input;
@@ -53,10 +53,14 @@ fn seeds() -> Vec<Vec<u8>> {
 fn assemble(parts: &[Vec<u8>]) -> (Vec<u8>, bool) {
     let mut file = MAGIC.to_vec();
     let (mut end, mut history, mut is_for_member) = (End::default(), Xxh3::new(), false);
+    let mut is_xxh3 = false;
     for part in parts {
         let mut part = part.clone();
         match Part::decode(&part[..]).map(|part| part.part) {
-            Ok(Some(Kind::Head(head))) => is_for_member = head.place.is_some(),
+            Ok(Some(Kind::Head(head))) => {
+                is_for_member |= head.place.is_some();
+                is_xxh3 |= head.place.is_some_and(|place| place.has_xxh3_checksum);
+            }
             Ok(Some(Kind::Leases(leases))) => end.leases += leases.leases.len() as u64,
             Ok(Some(Kind::Rows(rows))) => {
                 for row in rows.rows {
@@ -83,8 +87,11 @@ fn assemble(parts: &[Vec<u8>]) -> (Vec<u8>, bool) {
         file.extend(part);
     }
     file.resize(file.len().next_multiple_of(512), 0);
-    let checksum = Sha256::digest(&file);
-    file.extend_from_slice(&checksum);
+    let checksum = match is_xxh3 {
+        true => [xxh3_128(&file).to_be_bytes(), [0; 16]].concat(),
+        false => Sha256::digest(&file).to_vec(),
+    };
+    file.extend(checksum);
     (file, is_for_member)
 }
 

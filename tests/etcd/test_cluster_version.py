@@ -21,9 +21,7 @@ def test_a_new_cluster_has_every_feature_without_its_third_member(servers):
     for member in first, second:
         member.wait().quorate("config", "publish", "-", "--name", f"{member.name}.env", stdin="A=1")
         identity = member.data / "IDENTITY"
-        until(
-            "it is recorded", lambda file=identity: json.loads(file.read_text()).get("cluster_version") == 8
-        )
+        until("it is recorded", lambda file=identity: json.loads(file.read_text()).get("cluster_version") == 8)
 
 
 def test_a_hold_stays_through_a_restart_until_its_release(servers):

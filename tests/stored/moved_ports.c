@@ -1,5 +1,6 @@
-/* Stored data has fixed ports of loopback, such as those of a cluster's members, where a test cannot listen.
- * Preloaded, this sends the connections to port N to the port in the variable MOVED_PORT_N. */
+/* Stored data has fixed ports of loopback, such as those of a cluster's members, where a test
+ * cannot listen. Preloaded, this sends the connections to port N to the port in the variable
+ * MOVED_PORT_N. */
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -12,6 +12,7 @@ use quorate::adapters::CallContext;
 use quorate::adapters::reqwest::{CallError, Caller, Resolver};
 use quorate::{ErrorCode, Instance, Registration};
 use quorate_tests::cluster::until;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpSocket};
 
 use crate::provider::{Provider, Speaks};
@@ -116,31 +117,39 @@ fn dead_address() -> (TcpSocket, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_post_that_was_redirected_to_a_dead_address_runs_once() {
+async fn a_post_whose_instance_dies_after_a_redirect_runs_once() {
     let server = Server::start().await;
     let client = server.client();
-    let (_bound, dead) = dead_address();
-    let hits = Arc::new(AtomicUsize::new(0));
-    let mut kept = Vec::new();
-    for _ in 0..3 {
-        let (hits, location) = (Arc::clone(&hits), format!("http://{dead}/"));
-        let redirect = move |uri: axum::http::Uri| async move {
-            hits.fetch_add(1, Ordering::SeqCst);
-            let status: StatusCode = uri.path()[1..].parse().unwrap();
-            (status, [("location", location)])
-        };
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let registration = Registration::new("web", listener.local_addr().unwrap().to_string());
-        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(redirect)).into_future());
-        kept.push(soon(client.register(registration)).await.unwrap());
-    }
-    let caller = Caller::from_builder(client, http()).unwrap();
-    let http = caller.http();
+    let caller = Caller::from_builder(client.clone(), http()).unwrap();
     for status in [302, 303, 307] {
-        let request = http.post(format!("http://web/{status}")).body("order");
+        let (service, hits) = (format!("web-{status}"), Arc::new(AtomicUsize::new(0)));
+        let mut kept = Vec::new();
+        for _ in 0..3 {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap().to_string();
+            let hits = Arc::clone(&hits);
+            tokio::spawn(async move {
+                let (mut socket, _) = listener.accept().await.unwrap();
+                drop(listener);
+                hits.fetch_add(1, Ordering::SeqCst);
+                let mut request = Vec::new();
+                while !request.ends_with(b"order") {
+                    request.push(socket.read_u8().await.unwrap());
+                }
+                let head = "location: /next\r\nconnection: close\r\ncontent-length: 0";
+                let response = format!("HTTP/1.1 {status} Moved\r\n{head}\r\n\r\n");
+                socket.write_all(response.as_bytes()).await.unwrap();
+            });
+            let registration = Registration::new(&service, address);
+            kept.push(soon(client.register(registration)).await.unwrap());
+        }
+        let request = caller
+            .http()
+            .post(format!("http://{service}/"))
+            .body("order");
         let result = soon(caller.send(request.build().unwrap())).await;
         assert!(matches!(result, Err(CallError::Http(error)) if error.is_connect()));
-        assert_eq!(hits.swap(0, Ordering::SeqCst), 1, "{status}");
+        assert_eq!(hits.load(Ordering::SeqCst), 1, "{status}");
     }
 }
 

@@ -288,7 +288,7 @@ mod tests {
                     Some(free),
                     Duration::from_millis(100),
                 )),
-                disk_free_bytes: Some(free),
+                disk_room_bytes: Some(free),
                 status: Some(StatusResponse::default()),
                 ..MemberReport::default()
             }

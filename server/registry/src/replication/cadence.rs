@@ -2,7 +2,7 @@
 //! milliseconds.
 //!
 //! A failure or a restart still causes a comparison at once. In a large cluster, digests name only the receiver's
-//! slots, if it reports `reads_sparse_digests`.
+//! slots.
 
 use super::ROUND;
 

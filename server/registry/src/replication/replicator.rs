@@ -44,7 +44,6 @@ pub struct Replicator {
     failures: u32,
     /// Of its last response.
     epoch: u64,
-    reads_sparse_digests: bool,
     /// Whether it may have instances of this node's, so that empty digests matter too.
     expects_digests: bool,
     /// Whether an edge compares its mirrors after the next pulse.
@@ -97,7 +96,6 @@ impl Replicator {
             answers: false,
             failures: 0,
             epoch: 0,
-            reads_sparse_digests: false,
             expects_digests: false,
             follows_again: false,
             listing: None,
@@ -286,7 +284,6 @@ impl Replicator {
         if std::mem::replace(&mut self.table_epoch, node.table_epoch) != node.table_epoch {
             self.next_round = 0;
         }
-        self.reads_sparse_digests = node.reads_sparse_digests;
         self.expects_digests |= state.expects_digests;
         plane.reached(self.member, Some(node));
         if let Some(table) = state.table {
@@ -387,7 +384,7 @@ impl Replicator {
             in_flux: in_flux.into_iter().map(Into::into).collect(),
             ..Default::default()
         };
-        if cadence.is_dense() || !self.reads_sparse_digests {
+        if cadence.is_dense() {
             digests.slots = vec![0; SLOTS.into()];
             for (slot, digest) in own {
                 digests.slots[usize::from(slot)] = digest;

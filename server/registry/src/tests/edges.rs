@@ -113,35 +113,6 @@ fn idle_nodes_of_a_large_cluster_stay_within_their_budgets() {
 }
 
 #[test]
-fn a_member_of_an_earlier_release_gets_dense_digests() {
-    let world = World::new();
-    let mut replicators =
-        Vec::from_iter((100..120).map(|member| world.registry.replicator(member)));
-    for (replicator, reads_sparse_digests) in replicators.iter_mut().zip([false, true]) {
-        replicator.next_request().unwrap();
-        let node = Some(v1::RegistryNode {
-            reads_sparse_digests,
-            ..Default::default()
-        });
-        let state = v1::RegistryState {
-            node,
-            expects_digests: true,
-            table: None,
-        };
-        replicator.answered(Some(v1::RegistryAnswer {
-            body: Some(v1::registry_answer::Body::State(state)),
-            ..Default::default()
-        }));
-        let Some(v1::registry_request::Body::Digests(digests)) =
-            replicator.next_request().unwrap().body
-        else {
-            panic!("no digests");
-        };
-        assert_eq!(digests.slots.is_empty(), reads_sparse_digests);
-    }
-}
-
-#[test]
 fn rerouting_by_member_equals_routing_anew() {
     let table = Arc::new(Cluster::placed(6, 1).table.unwrap());
     let mut others = std::collections::BTreeMap::new();

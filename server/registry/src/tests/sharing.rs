@@ -14,7 +14,6 @@ use super::clients::*;
 use super::cluster::Cluster;
 use super::selecting::rule;
 use crate::holders::{Anonymous, Holder};
-use crate::record::Draft;
 use crate::{EvictionBudget, Limit, Limits, Requester, Rights, ServiceWatch, Session};
 
 /// A user who may do everything.
@@ -350,44 +349,6 @@ fn every_node_counts_instances_and_names_against_their_user() {
         [held(&cluster, "first"), held(&cluster, "second")],
         [[0; 3]; 2]
     );
-}
-
-#[test]
-fn an_update_that_an_earlier_release_passes_on_does_not_hide_the_user() {
-    let world = World::new();
-    let record = Draft::new(Instance::new("i")).into_record(7);
-    for (from, users) in [(9, vec![]), (8, vec!["shop".to_owned()]), (9, vec![])] {
-        let instance = v1::RegistryInstance {
-            claim: 7,
-            user: users.len() as u32,
-            ..record.to_peer()
-        };
-        let facts = v1::RegistryFacts {
-            runs: vec![v1::RegistryRun {
-                member_id: 8,
-                epoch: 1,
-                silent_ms: 0,
-            }],
-            services: vec![v1::RegistryServiceFacts {
-                service: service("shop/web"),
-                instances: vec![instance],
-                removals: vec![],
-            }],
-            users,
-        };
-        let body = Some(v1::registry_request::Body::Changes(facts));
-        drop(world.registry.answer(
-            from,
-            v1::RegistryRequest {
-                epoch: 1,
-                clock: 7,
-                body,
-                ..Default::default()
-            },
-        ));
-    }
-    let user = world.registry.plane.pools.user("shop");
-    assert_eq!(user.instances.load(Ordering::Relaxed), 1);
 }
 
 fn world_with_budget() -> World {

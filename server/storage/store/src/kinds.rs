@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_do_not_overlap_and_older_releases_agree_on_what_a_snapshot_has() {
+    fn kinds_do_not_overlap_and_only_local_ones_begin_with_cluster() {
         for kind in KINDS {
             let within = KINDS
                 .iter()

@@ -1,7 +1,7 @@
 //! Users and roles in a cluster: versions, restarts, the loss of a quorum, and new members.
 
 use anyhow::{Context, Result, ensure};
-use quorate_proto::etcdserverpb::AuthenticateRequest;
+use quorate_proto::etcdserverpb::{AuthRoleAddRequest, AuthenticateRequest};
 use quorate_tests::cluster::{Cluster, connect, eventually};
 use quorate_tests::pki::{Pki, Tls};
 
@@ -58,6 +58,11 @@ async fn a_member_that_restarts_alone_logs_users_in_and_remembers_a_revocation()
 #[tokio::test]
 async fn a_member_that_missed_the_enabling_serves_no_stranger() -> Result<()> {
     let mut cluster = Cluster::start_with(3, &CHEAP)?;
+    // A role gives the member reason to expect users.
+    let role = AuthRoleAddRequest { name: "r".into() };
+    AuthClient::new(connect(&cluster.members()[0]).await?)
+        .role_add(role)
+        .await?;
     KvClient::new(connect(&cluster.members()[2]).await?)
         .range(range("a", ""))
         .await?;

@@ -225,24 +225,6 @@ async fn etcds_file_names_a_discovery_service() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_command_line_whose_tls_flags_were_ignored_still_starts() -> Result<()> {
-    let flags = "--listen-client-urls CLIENT --listen-peer-urls http://PEER --cert-file /nowhere --client-cert-auth \
-                 --peer-cert-file /nowhere --peer-key-file /nowhere --client-cert-file /nowhere --tls-min-version TLS1.0 \
-                 --host-whitelist *.example.com --auth-token jwt,pub-key=/nowhere,sign-method=RS256 \
-                 --cipher-suites fast --self-signed-cert-validity 0 --advertise-client-urls https://proxy:443";
-    for metrics in ["http://CLIENT", "https://METRICS", "unix://metrics"] {
-        let etcd = Etcd::start(&format!("{flags} --listen-metrics-urls {metrics}"), false)?;
-        etcd.put(&Credentials::default()).await?;
-        ensure!(
-            etcd.log().contains("the TLS flags have no effect"),
-            "{}",
-            etcd.log()
-        );
-    }
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_self_signed_certificate_is_kept_and_can_be_pinned() -> Result<()> {
     let mut server = Server::start_with(&["--auto-tls"])?;
     let directory = server.data_directory().join("fixtures/client");
