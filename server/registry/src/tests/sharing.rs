@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_proto::v1;
 use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::watch_service_response::Body;
-use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::CUTS_MADE;
 use super::clients::*;
