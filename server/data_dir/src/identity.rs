@@ -19,7 +19,7 @@ pub(super) const UNFINISHED: &str = "IDENTITY.unfinished";
 
 /// The layout of the whole directory that this program writes, and the newest that it reads.
 const FORMAT: u32 = 4;
-/// The layout that says in place of `joined` that the member has joined.
+/// The layout whose number, in place of `joined`, records that the member has joined.
 const JOINED: u32 = 3;
 
 /// Whose directory it is.

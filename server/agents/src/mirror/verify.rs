@@ -258,7 +258,7 @@ async fn lasting(
         // Decided before the last comparison, so that a slow one cannot use up the wait.
         let is_over = moved.elapsed() >= IDLE_TIMEOUT || start.elapsed() >= SETTLE_TIMEOUT;
         let (_, again) = Box::pin(unversioned(source, destination, &mut catalogs)).await?;
-        let again = BTreeMap::from_iter(again.iter().map(|one| (one.identity(), one.contents)));
+        let again = BTreeMap::from_iter(again.iter().map(|diff| (diff.identity(), diff.contents)));
         // What keeps changing in the source is never equal. It is mirrored if it changes on both sides.
         lasting.retain(|one| {
             let now = again.get(&one.identity());

@@ -86,7 +86,7 @@ impl Sender<'_> {
         (is_of_agent && record.external.is_none()) || self.owns(record, address)
     }
 
-    /// A query at a member can name any host's registration, because a load balancer asks from its own.
+    /// A query at a member can name any host's registration, because a load balancer sends it from its own host.
     pub(crate) fn may_name(&self, record: &Record, address: &str) -> bool {
         self.sees(record, address)
             || (self.agent.is_none() && record.external.is_none() && !record.is_node)

@@ -194,7 +194,7 @@ fn a_census_names_an_sdk_of_a_lower_level_as_unsupported() {
     for count in [census.callers, census.providers].map(Option::unwrap) {
         assert_eq!((count.total, count.in_force, count.unsupported), (2, 1, 1));
     }
-    let listed = (census.laggards.iter()).map(|one| (one.client_name.as_str(), one.unsupported));
+    let listed = (census.laggards.iter()).map(|sdk| (sdk.client_name.as_str(), sdk.unsupported));
     assert_eq!(listed.collect::<Vec<_>>(), [("level 1", true)]);
 }
 

@@ -121,7 +121,7 @@ impl Nacos {
         let (all, is_complete) = pages.await?;
         let names = all
             .iter()
-            .map(|one| Name::new("", &one.group_name, &one.name));
+            .map(|entry| Name::new("", &entry.group_name, &entry.name));
         Ok((
             names.collect(),
             (!is_complete).then(|| incomplete("services")),

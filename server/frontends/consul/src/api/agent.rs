@@ -44,7 +44,7 @@ pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) ->
     let sender = query.sender(&api)?;
     respond(&api, &query, query.all_services(), &|views| {
         let all = registered(query.instances(views), &sender, Sender::sees);
-        let found = query.filtered_by(all, |one| one.agent_service())?;
+        let found = query.filtered_by(all, |listed| listed.agent_service())?;
         encode(&BTreeMap::from_iter(
             found
                 .iter()

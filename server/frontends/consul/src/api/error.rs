@@ -14,7 +14,7 @@ use quorate_types::{Error, ErrorCode};
 
 const MAX_MESSAGE: usize = 1_024;
 
-/// Applies [`replace_503`] unless an edge node has forwarded the request. That does so itself, because 503 tells it to try
+/// Applies [`replace_503`] unless an edge node has forwarded the request. The edge node applies it, because 503 makes it try
 /// another member.
 pub(super) async fn replace_503_if_direct(request: Request, next: Next) -> Response {
     let is_direct = !request.headers().contains_key(FORWARDED_BY_EDGE);

@@ -116,7 +116,7 @@ impl State {
     ) -> Result<Version, Error> {
         let name = new.client_name();
         let mut all = Vec::from_iter(self.directory().by_client_id.of(&name).cloned());
-        all.retain(|one| one.is_open_to(user));
+        all.retain(|existing| existing.is_open_to(user));
         let own = all.iter().filter(|one| one.shares_host(new));
         if let Some(own) =
             own.min_by_key(|one| (one.host() != new.host(), one.service != new.service))

@@ -71,7 +71,7 @@ impl Api {
             Err(_) if own.is_some() => Vec::new(),
             all => all?,
         };
-        all.retain(|one| one.zone == named.zone);
+        all.retain(|instance| instance.zone == named.zone);
         Ok(if all.is_empty() {
             Vec::from_iter(own)
         } else {

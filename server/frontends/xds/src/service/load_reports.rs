@@ -169,7 +169,7 @@ fn edge(
     counts.maybe_rejected = if may_be_rejected { counts.fail } else { 0 };
     // The judge checks such errors against the providers' counts of rejections. A sidecar reports no counts; it marks
     // each rejection with a metric. Calls without a route count in no rollout.
-    let is_checked = state.is_some_and(|it| reporter.counts_metrics || !it.has_sidecar);
+    let is_checked = state.is_some_and(|state| reporter.counts_metrics || !state.has_sidecar);
     let is_unfit = may_be_rejected && !is_checked;
     Some(EdgeTraffic {
         route: if is_unfit { "" } else { route }.to_owned(),

@@ -75,7 +75,7 @@ fn a_history_has_the_contents_from_before_each_change() {
     };
     let all = history::entries(&document, &versions);
     assert_eq!(
-        Vec::from_iter(all.iter().map(|one| (one.operation, one.version))),
+        Vec::from_iter(all.iter().map(|entry| (entry.operation, entry.version))),
         [("D", 5), ("I", 5), ("D", 4), ("U", 2)]
     );
 }
