@@ -193,6 +193,8 @@ impl Server {
                 .envs(environment())
                 // Readiness is read here, where no credentials are needed. A test's own flag overrides the variable.
                 .env("QUORATE_LISTEN_METRICS_URLS", format!("http://{host}:0"))
+                // A host of its own is beyond loopback.
+                .envs((!host.starts_with("127.")).then_some(("QUORATE_INSECURE", "true")))
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(log_file),

@@ -68,6 +68,8 @@ pub fn from_headers(headers: &HeaderMap) -> Caller {
             "quorate-progress" => caller.wants_compaction_progress = value == "compaction",
             "quorate-roles" => caller.wants_exact_roles = value == "exact",
             "quorate-snapshot" => caller.wants_native_snapshot = value == "native",
+            "quorate-stale" => caller.accepts_stale_snapshot = value == "true",
+            "quorate-grant" => caller.adds_rights = value == "add",
             "quorate-login" => caller.wants_local_login = value == "local",
             _ => {}
         }

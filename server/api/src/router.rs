@@ -142,11 +142,7 @@ impl Router {
     fn route_checked(&self, request: Request<RequestBody>) -> Answer {
         let router = self.clone();
         Box::pin(async move {
-            let mut rejection = router.browsers.rejection(&request);
-            if rejection.is_none() && request.uri().path().starts_with("/v2/") {
-                rejection = router.browsers.rebinding_rejection(&request);
-            }
-            match rejection {
+            match router.browsers.rejection(&request) {
                 Some(rejection) => Ok(rejection),
                 None => router.route(request).await,
             }
@@ -154,7 +150,7 @@ impl Router {
     }
 
     fn route_client(&self, request: Request<RequestBody>) -> Answer {
-        match self.browsers.concerns(request.headers()) {
+        match self.browsers.concerns(&request) {
             true => self.route_checked(request),
             false => self.route(request),
         }

@@ -38,21 +38,22 @@ fn term(member: &Member) -> Option<u64> {
 ///
 /// # Errors
 /// The flag that is wrong, and the next step.
-pub fn destination(settings: &BackupSettings) -> Result<Destination, String> {
+pub fn destination(
+    settings: &BackupSettings,
+    data_dir: &std::path::Path,
+) -> Result<Destination, String> {
     let recipients = Recipients::parse(&settings.encrypt_to)
         .map_err(|why| format!("invalid --backup-encrypt-to: {why}"))?;
     let destination =
         Destination::new(&settings.to).map_err(|why| format!("invalid --backup-to: {why}"))?;
+    if destination.is_inside(data_dir) {
+        return Err("--backup-to is inside the data directory, so the backups would be lost with it; choose another disk".to_owned());
+    }
     Ok(destination.encrypted_to(recipients))
 }
 
 /// Keeps [`Member::backups`] current. When the member stops, it archives the rest of the log and returns.
 pub async fn run(member: Member, destination: Destination, settings: BackupSettings) {
-    if destination.is_inside(&member.options().data_dir) {
-        tracing::warn!(
-            "--backup-to is inside the data directory, so the backups would be lost with it; choose another disk"
-        );
-    }
     member.backups().lock().keys_id = destination.recipients().map(Recipients::id);
     while !member.stopping().is_cancelled() {
         member.backups().lock().stand_by();

@@ -2,7 +2,7 @@
 //!
 //! - `service_error`: why a request failed; `status`: the same in gRPC; `failure`: why a process ends;
 //! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
-//! - `address`, `dial`, `peer_client`: outgoing connections; `certificate`, `revocation`: their checks;
+//! - `address`, `dial`, `peer_client`, `cluster_identity`: outgoing connections; `certificate`, `revocation`: their checks;
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go; `resolver`: a DNS client;
 //! - `authority`: the certificate authority of `--secure`; `replacement`: how a file is rewritten;
 //! - `version`, `voters`, `group`, `quota`, `standby_lag`: rules about a cluster;
@@ -17,6 +17,7 @@ pub mod blocking;
 pub mod bytes_json;
 pub mod certificate;
 pub mod clock;
+pub mod cluster_identity;
 pub mod commit;
 pub mod dial;
 pub mod edge_json;

@@ -1,5 +1,5 @@
 //! Replaces a file atomically and durably, and keeps what others have set up around it: the symbolic links that lead
-//! to it, its owner, its mode and its access control list.
+//! to it, its owner, its mode and its access control list. Only a secret is never left open to all users.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions, Permissions};
@@ -14,7 +14,7 @@ const MAX_LINKS: usize = 40;
 const MAX_ACL_BYTES: usize = 64 << 10;
 const ACL: &str = "system.posix_acl_access";
 
-/// Gives `path` this content. `mode` is for a file that is new. `unfinished` names a file beside it that only this
+/// Gives `path` this content. `mode` is for a file that is new, and limits other users' rights on any. `unfinished` names a file beside it that only this
 /// call uses, and that a crash may leave behind.
 ///
 /// # Errors
@@ -30,29 +30,30 @@ pub fn replace(
     // Whatever a crash has left may have wider permissions.
     drop(fs::remove_file(&unfinished));
     let mut options = OpenOptions::new();
-    let mode = if target.exists() { mode & 0o700 } else { mode };
+    let first_mode = if target.exists() { mode & 0o700 } else { mode };
     let mut file = options
         .write(true)
         .create_new(true)
-        .mode(mode)
+        .mode(first_mode)
         .open(&unfinished)?;
     let written = file
         .write_all(content)
-        .and_then(|()| put_in_place(&file, &unfinished, &target));
+        .and_then(|()| put_in_place(&file, &unfinished, &target, mode));
     written.inspect_err(|_| drop(fs::remove_file(&unfinished)))
 }
 
 /// Moves the complete `file`, which is at `unfinished`, over `target`, a result of [`target_of`] in the same directory.
+/// Other users keep only the rights that `mode` gives them.
 ///
 /// # Errors
 /// As for [`replace`].
-pub fn put_in_place(file: &File, unfinished: &Path, target: &Path) -> io::Result<()> {
+pub fn put_in_place(file: &File, unfinished: &Path, target: &Path, mode: u32) -> io::Result<()> {
     if let Ok(old) = fs::symlink_metadata(target) {
         if !old.is_file() {
             return Err(io::Error::other("not a regular file"));
         }
         if !may_be_planted(target, &old)? {
-            inherit(file, target, &old)?;
+            inherit(file, target, &old, mode | 0o770)?;
         }
     }
     file.sync_all()?;
@@ -80,6 +81,23 @@ pub fn target_of(path: &Path) -> io::Result<PathBuf> {
     Err(rustix::io::Errno::LOOP.into())
 }
 
+/// Takes other users' rights from an open regular file that is about to get a secret.
+///
+/// # Errors
+/// They have some, and this user cannot change the mode.
+pub fn close_to_others(file: &File) -> io::Result<()> {
+    let found = file.metadata()?;
+    if found.is_file() && found.mode() & 0o007 != 0 {
+        file.set_permissions(Permissions::from_mode(found.mode() & 0o770))
+            .map_err(|error| {
+                io::Error::other(format!(
+                    "every user could read the secret in it; run 'chmod o-rwx' on it ({error})"
+                ))
+            })?;
+    }
+    Ok(())
+}
+
 pub fn directory_of(path: &Path) -> &Path {
     let parent = path.parent().filter(|parent| *parent != Path::new(""));
     parent.unwrap_or(Path::new("."))
@@ -93,12 +111,12 @@ fn may_be_planted(path: &Path, entry: &Metadata) -> io::Result<bool> {
     Ok(directory.mode() & 0o002 != 0 && !trusted.contains(&entry.uid()))
 }
 
-fn inherit(file: &File, path: &Path, old: &Metadata) -> io::Result<()> {
+fn inherit(file: &File, path: &Path, old: &Metadata, allowed: u32) -> io::Result<()> {
     // Only root can give a file away, and only a group's members can give it to that group.
     drop(fchown(file, None, Some(old.gid())));
     let keeps_group = file.metadata()?.gid() == old.gid();
     // The old group's rights must not pass to another.
-    let mode = old.mode() & if keeps_group { 0o777 } else { 0o707 };
+    let mode = old.mode() & allowed & if keeps_group { 0o777 } else { 0o707 };
     let mut acl = vec![0; MAX_ACL_BYTES];
     if keeps_group && let Ok(length) = getxattr(path, ACL, &mut acl[..]) {
         fsetxattr(file, ACL, &acl[..length], XattrFlags::empty())?;

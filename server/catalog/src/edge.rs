@@ -17,6 +17,7 @@ const PAGE_BYTES: usize = 1 << 20;
 /// The kinds of document that discovery depends on.
 const KINDS: &[&str] = &[
     "auth/",
+    quorate_store::kinds::LOGOUTS,
     "cluster/slots",
     "gateway/",
     INSTANCES,

@@ -1,7 +1,7 @@
 //! The record by which edge nodes and other regions recognize a cluster's successor, and find its standbys.
 
 use quorate_proto::log::Amendment;
-use quorate_proto::v1::{Installation, StandbyCluster};
+use quorate_proto::v1::{ClusterIdentity, Installation, StandbyCluster};
 use quorate_server_base::address;
 use quorate_store::kinds::INSTALLATION;
 use quorate_types::{Error, ErrorCode};
@@ -24,6 +24,17 @@ pub fn of(catalog: &Catalog) -> Option<Installation> {
 
 pub(crate) fn own(catalog: &Catalog) -> Option<Installation> {
     decode(INSTALLATION, catalog.get(INSTALLATION)?)
+}
+
+/// The identity that the cluster shows to others. Its epoch is 0 unless it is a primary.
+pub fn identity(catalog: &Catalog, cluster_id: u64) -> ClusterIdentity {
+    let record = of(catalog).unwrap_or_default();
+    let is_primary = !catalog.is_standby() && !is_outdated(catalog);
+    ClusterIdentity {
+        cluster_id,
+        installation_id: record.id,
+        epoch: if is_primary { record.epoch } else { 0 },
+    }
 }
 
 /// The standbys that were announced to this cluster.

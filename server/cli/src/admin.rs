@@ -20,7 +20,7 @@ use super::reach::{first, no_quorum};
 use super::{Connection, Ending};
 
 /// The audit information that is recorded with a change.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct Signing {
     /// Reason for the change, recorded in the audit log
     #[arg(long, global = true, value_name = "TEXT")]

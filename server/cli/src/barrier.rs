@@ -82,6 +82,8 @@ pub struct Wrapped {
     /// TTL of the lease: how long others keep waiting for this process if it dies
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -120,19 +122,40 @@ pub(super) async fn run(context: &Context, arguments: Required<BarrierCommand>) 
     Ok(ExitCode::SUCCESS)
 }
 
-async fn hold(context: &Context, Wrapped { name, ttl, command }: Wrapped) -> Ending {
+async fn hold(
+    context: &Context,
+    Wrapped {
+        name,
+        ttl,
+        background,
+        command,
+    }: Wrapped,
+) -> Ending {
     let mut signals = Signals::catch()?;
     let (what, barrier) = (format!("barrier {name:?}"), context.client.barrier(name));
     let guard = held::acquire(&what, &mut signals, barrier.hold(ttl)).await?;
     let variables = environment(&guard);
-    let ending = held::run_guarded(&what, &mut signals, &command, &variables, &guard, ttl).await;
+    let ending = held::run_guarded(
+        &what,
+        &mut signals,
+        &command,
+        &variables,
+        &guard,
+        (ttl, background),
+    )
+    .await;
     held::release(&what, guard).await;
     ending
 }
 
 async fn enter(
     context: &Context,
-    Wrapped { name, ttl, command }: Wrapped,
+    Wrapped {
+        name,
+        ttl,
+        background,
+        command,
+    }: Wrapped,
     count: u32,
     timeout: Option<Duration>,
 ) -> Ending {
@@ -146,7 +169,15 @@ async fn enter(
     let guard = held::acquire(&what, &mut signals, barrier.enter()).await?;
     let guard = guard.into_guard();
     let variables = environment(&guard);
-    let ending = held::run_guarded(&what, &mut signals, &command, &variables, &guard, ttl).await;
+    let ending = held::run_guarded(
+        &what,
+        &mut signals,
+        &command,
+        &variables,
+        &guard,
+        (ttl, background),
+    )
+    .await;
     let was_interrupted = interruptions.next().now_or_never().is_some();
     if !was_interrupted && matches!(ending, Ok(code) if code == ExitCode::SUCCESS) {
         held::finish(&what, &mut signals, guard, timeout).await?;

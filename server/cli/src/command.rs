@@ -7,12 +7,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clap::Args;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use rustix::process::{Signal, getpgrp};
 use rustix::termios::tcgetpgrp;
-use tokio::time::{Interval, MissedTickBehavior, interval};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 pub(crate) use crate::job::Signals;
 use crate::job::{GRACE, Job, Order, Report};
@@ -25,9 +26,19 @@ pub(super) enum Ended {
     Lost,
 }
 
+/// Whether a job's background processes outlive its command.
+#[derive(Args, Clone, Copy, Debug, Default)]
+pub(crate) struct Background {
+    /// End as soon as the command exits, and leave its background processes running, such as a daemon [default: wait for
+    /// them]
+    #[arg(long)]
+    detach: bool,
+}
+
 /// The lease that a job must not outlive.
 pub(super) struct Lease<'a> {
     pub(super) ttl: Duration,
+    pub(super) background: Background,
     /// The time until it can expire on the server.
     pub(super) remaining: &'a dyn Fn() -> Duration,
     pub(super) lost: BoxFuture<'static, ()>,
@@ -53,8 +64,8 @@ impl Lease<'_> {
 
 /// Runs a command with these variables in its environment, and returns when its job has ended.
 ///
-/// `withdraw` is awaited before the job gets a signal from us, or else when the command has exited. Background processes
-/// outlive only a command that exits without any signal being involved.
+/// `withdraw` is awaited before the job gets a signal from us, or else when the command has exited. If that exits without
+/// any signal being involved, a lease stays held for its background processes, unless they are detached.
 pub(super) async fn run(
     line: &[String],
     environment: &[(&str, String)],
@@ -76,13 +87,22 @@ pub(super) async fn run_with_input(
 ) -> Result<Ended, Failure> {
     signals.catch_fatal()?;
     let job = Job::prepare(line, environment, input);
+    let detaches = lease.as_ref().is_none_or(|lease| lease.background.detach);
     let mut running = Running::start(line, job, lease).await?;
     let withdraw = withdraw.shared();
-    let mut was_signalled = false;
+    let (mut was_signalled, mut is_waiting) = (false, false);
     while let Some(event) = running.next(signals.next()).await {
         withdraw.clone().await;
         was_signalled |= matches!(event, Report::Signal(_));
+        let was_waiting = std::mem::take(&mut is_waiting);
+        if was_waiting {
+            // The job is cut short, although its command has succeeded.
+            (running.outcome, running.hint_at) = (None, None);
+        }
         let (ended, order) = match event {
+            Report::Signal(signal) if was_waiting => {
+                (Some(Ok(Ended::Itself(128 + signal as u8))), Order::Stop)
+            }
             Report::Signal(signal) if signal == Signal::TERM.as_raw() => (None, Order::Terminate),
             Report::Signal(signal) if signal == Signal::INT.as_raw() => {
                 if is_in_foreground() {
@@ -96,7 +116,11 @@ pub(super) async fn run_with_input(
             Report::Exited(code) if was_signalled || code > 128 || running.outcome.is_some() => {
                 (Some(Ok(Ended::Itself(code))), Order::Stop)
             }
-            Report::Exited(code) => (Some(Ok(Ended::Itself(code))), Order::Detach),
+            Report::Exited(code) if detaches => (Some(Ok(Ended::Itself(code))), Order::Detach),
+            Report::Exited(code) => {
+                (is_waiting, running.hint_at) = (true, Some(Instant::now() + GRACE));
+                (Some(Ok(Ended::Itself(code))), Order::Await)
+            }
             Report::Expired => (Some(Ok(Ended::Lost)), Order::Stop),
             Report::CannotRun(why) => (Some(Err(cannot_run(line, &why))), Order::Stop),
         };
@@ -145,6 +169,8 @@ struct Running<'a> {
     job: Job,
     lease: Option<Lease<'a>>,
     ticks: Interval,
+    /// When to tell the user that background processes keep the job from ending.
+    hint_at: Option<Instant>,
     /// The first reason to end, which decides the exit code.
     outcome: Option<Result<Ended, Failure>>,
 }
@@ -171,6 +197,7 @@ impl<'a> Running<'a> {
             job,
             lease,
             ticks,
+            hint_at: None,
             outcome: None,
         })
     }
@@ -188,6 +215,9 @@ impl<'a> Running<'a> {
                     return Some(Report::Expired);
                 }
                 _ = self.ticks.tick(), if self.lease.is_some() => {
+                    if self.hint_at.take_if(|at| *at <= Instant::now()).is_some() {
+                        warn("the command has exited; waiting for its background processes, which --detach leaves running");
+                    }
                     if let Some(lease) = &self.lease {
                         self.job.send(lease.deadline()).await;
                     }
@@ -243,6 +273,7 @@ mod tests {
         ] {
             let lease = Lease {
                 ttl: Duration::from_millis(ttl),
+                background: Background::default(),
                 remaining: &|| Duration::from_millis(left),
                 lost: Box::pin(pending()),
             };

@@ -39,6 +39,8 @@ pub struct CompactArguments {
     /// Wait until the first reachable server has freed the space, as etcdctl's --physical does
     #[arg(long, alias = "physical")]
     wait: bool,
+    #[command(flatten)]
+    consent: crate::consent::Consent,
 }
 
 pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Ending {
@@ -56,6 +58,12 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
             ),
         ));
     }
+    arguments
+        .consent
+        .confirm(&format!(
+            "Discard the history before revision {revision}, for good?"
+        ))
+        .await?;
     // An empty store is at revision 1, so nothing is older.
     let compacted = match revision {
         ..=1 => false,

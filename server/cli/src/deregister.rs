@@ -7,6 +7,7 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
+use super::admin::Signing;
 use super::output::Printer;
 use super::registry_calls::{call, explain, key};
 use super::{Connection, Ending};
@@ -33,6 +34,8 @@ pub struct DeregisterArguments {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     instance: String,
     #[command(flatten)]
+    signing: Signing,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -55,6 +58,7 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
         let request = &DeregisterRequest {
             service: Some(key(connection, service)),
             id: target.id.clone(),
+            signature: Some(arguments.signing.clone().into()),
         };
         let send = |client: Admin| client.deregister(request.clone());
         call(connection, send).await?;

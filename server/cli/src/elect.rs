@@ -56,6 +56,8 @@ pub struct ElectArguments {
     /// Print each leader until interrupted, instead of campaigning
     #[arg(long, conflicts_with = "command")]
     observe: bool,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments; required unless --leader or --observe is given
     #[arg(
         last = true,
@@ -135,6 +137,7 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     ];
     let lease = Lease {
         ttl: arguments.ttl,
+        background: arguments.background,
         remaining: &|| leadership.remaining(),
         lost: Box::pin(leadership.lost()),
     };

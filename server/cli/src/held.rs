@@ -8,7 +8,7 @@ use quorate::ErrorCode;
 use quorate::lock::LockGuard;
 use quorate_server_base::failure::{Exit, Failure, warn};
 
-use super::command::{self, Ended, Lease, Signals};
+use super::command::{self, Background, Ended, Lease, Signals};
 use super::failure;
 
 /// The help's last paragraph, for "the lock" or "leadership".
@@ -20,8 +20,8 @@ macro_rules! job_help {
             " is lost, the job receives SIGTERM, then SIGKILL after at most 5 seconds, and the exit code is 9. If the \
              lease cannot be renewed, SIGTERM comes a fifth of the TTL (at most 5 seconds) before it expires, and \
              SIGKILL just before it expires. A signal that ends this process ends the job first. Otherwise the exit \
-             code is the command's. If the command exits by itself with a code of at most 128, its background \
-             processes keep running."
+             code is the command's. If the command exits by itself with a code of at most 128, the job lasts \
+             until its background processes have exited too, unless you pass --detach."
         )
     };
 }
@@ -63,10 +63,11 @@ pub(super) async fn run_guarded(
     line: &[String],
     environment: &[(&str, String)],
     guard: &LockGuard,
-    ttl: Duration,
+    (ttl, background): (Duration, Background),
 ) -> Result<ExitCode, Failure> {
     let lease = Lease {
         ttl,
+        background,
         remaining: &|| guard.remaining(),
         lost: Box::pin(guard.lost()),
     };

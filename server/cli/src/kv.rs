@@ -156,11 +156,17 @@ pub struct DelArguments {
     /// Delete all keys that start with KEY
     #[arg(long)]
     prefix: bool,
+    #[command(flatten)]
+    consent: crate::consent::Consent,
 }
 
 pub(super) async fn del(context: &Context, arguments: DelArguments) -> Ending {
     let key = arguments.key.as_str();
     let deleted = if arguments.prefix {
+        arguments
+            .consent
+            .confirm(&format!("Delete all keys that start with {key:?}?"))
+            .await?;
         context.call(context.client.delete_prefix(key)).await?
     } else {
         context.call(context.client.delete(key)).await?

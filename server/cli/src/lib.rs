@@ -21,6 +21,7 @@ mod doctor;
 mod documents;
 mod edge_state;
 pub mod elect;
+mod file_mode;
 
 pub mod gateway;
 pub mod held;
@@ -161,9 +162,7 @@ impl Connection {
                 .endpoints(self.endpoints.clone())
                 .request_timeout(self.request_timeout);
             let builder = self.backup.apply(builder, &self.endpoints);
-            self.security
-                .apply(login::saved::apply(self, builder))?
-                .dialer()
+            self.dialer_of(self.security.apply(login::saved::apply(self, builder))?)
         });
         dialer.as_ref().map_err(failure)
     }
@@ -267,7 +266,7 @@ pub enum ClientCommand {
     /// Log in by single sign-on, and save the login for the other commands
     #[command(after_help = login::EXAMPLES)]
     Login(With<login::LoginArguments>),
-    /// Remove the saved login for the servers in --endpoints
+    /// End the saved login at the servers in --endpoints, and remove it
     Logout(Connection),
     /// Map groups of the identity provider to roles, or bind users to Kubernetes service accounts
     #[command(after_help = sso::EXAMPLES)]
@@ -422,7 +421,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Xds(arguments) => Box::pin(xds::run(arguments)).await,
         ClientCommand::Audit(connection) => admin::audit(connection).await,
         ClientCommand::Login(with) => Box::pin(login::log_in(with)).await,
-        ClientCommand::Logout(connection) => login::log_out(&connection),
+        ClientCommand::Logout(connection) => Box::pin(login::log_out(&connection)).await,
         ClientCommand::Sso(arguments) => Box::pin(sso::run(arguments)).await,
         ClientCommand::User(arguments) => user::run(arguments).await,
         ClientCommand::Role(arguments) => role::run(arguments).await,

@@ -175,6 +175,7 @@ pub(super) async fn run(arguments: Signed<Action>) -> Ending {
             String::new()
         }
         Action::Export(_) => {
+            crate::output::protect_stdout()?;
             document["token"] = changed.token.as_str().into();
             changed.token
         }

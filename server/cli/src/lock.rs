@@ -40,6 +40,8 @@ pub struct LockArguments {
     /// TTL of the lock's lease: how long the lock stays held if this process dies
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -64,7 +66,15 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
         ("QUORATE_LOCK_TOKEN", guard.token().to_string()),
     ];
     let LockArguments { command, ttl, .. } = &arguments;
-    let code = held::run_guarded(&what, &mut signals, command, &environment, &guard, *ttl).await?;
+    let code = held::run_guarded(
+        &what,
+        &mut signals,
+        command,
+        &environment,
+        &guard,
+        (*ttl, arguments.background),
+    )
+    .await?;
     held::release(&what, guard).await;
     Ok(code)
 }

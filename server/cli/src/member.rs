@@ -27,8 +27,8 @@ use super::{Connection, Ending, Required};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate member list
-  quorate serve --join 10.0.0.1:2380 --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379
-      The simplest way to add a member: it adds itself at startup
+  quorate serve --join 10.0.0.1:2380 --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379 --insecure
+      The simplest way to add a member to an open cluster: it adds itself at startup
   quorate member add 10.0.0.4:2380
       Add a member before starting it, as with etcdctl
   quorate member replace node-2 10.0.0.5:2380
@@ -278,7 +278,7 @@ impl Cluster {
             "It becomes a voter once it has caught up.".to_owned()
         };
         self.tell(&format!(
-            "Added {id:x}. Start it with this command, adding its --name and --listen-client:"
+            "Added {id:x}. Start it with this command, adding its --name, --listen-client and the other members' security flags:"
         ));
         self.tell(&format!(
             "  quorate serve --join {known} --listen-peer {}",

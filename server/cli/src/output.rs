@@ -157,6 +157,19 @@ fn cell(value: &Value) -> String {
     }
 }
 
+/// Call it before a secret is printed: a redirection creates a file that every user may read.
+pub fn protect_stdout() -> Result<(), Failure> {
+    let stdout = std::os::fd::AsFd::as_fd(&std::io::stdout()).try_clone_to_owned();
+    let closed =
+        stdout.and_then(|stdout| quorate_server_base::replacement::close_to_others(&stdout.into()));
+    closed.map_err(|error| {
+        Failure::new(
+            Exit::Failed,
+            format!("cannot write to the output file: {error}"),
+        )
+    })
+}
+
 pub(super) fn object(columns: &[&str], row: Vec<Value>) -> Value {
     let keys = columns.iter().map(|column| (*column).to_owned());
     Value::Object(keys.zip(row).collect::<Map<_, _>>())

@@ -76,7 +76,11 @@ pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
         Some(PersistentCommand::Add(addition)) => Some(add(*addition, connection)?),
         Some(PersistentCommand::Remove { service, id }) => {
             let service = Some(key(connection, &service));
-            Some(What::DeleteInstance(v1::DeregisterRequest { service, id }))
+            Some(What::DeleteInstance(v1::DeregisterRequest {
+                service,
+                id,
+                signature: None,
+            }))
         }
     };
     match what {

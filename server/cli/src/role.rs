@@ -19,6 +19,8 @@ use quorate_server_base::role_json;
 use quorate_server_base::role_json::UNBOUNDED;
 use quorate_store::prefix_end;
 use serde_json::{Value, json};
+use tonic::Request;
+use tonic::metadata::MetadataValue;
 
 use super::auth::{ROOT, Server};
 use super::output::Format;
@@ -53,6 +55,8 @@ pub enum RoleCommand {
         permission: KeyRight,
         #[command(flatten)]
         keys: Keys,
+        #[command(flatten)]
+        grant: Grant,
     },
     /// Take back the right that was granted on exactly this key or range
     RevokePermission {
@@ -61,16 +65,18 @@ pub enum RoleCommand {
         #[command(flatten)]
         keys: Keys,
     },
-    /// Set a role's rights on a service, or on all services with a prefix
+    /// Give a role rights on a service, or on all services with a prefix
     GrantService {
         #[command(flatten)]
         role: Role,
         /// Comma-separated rights: discover, register, operate; and on configuration documents with these names, read-config,
-        /// write-config, secrets. They replace those granted on exactly these services
+        /// write-config, secrets
         #[arg(value_parser = service_rights)]
         rights: ServicePermission,
         #[command(flatten)]
         services: Services,
+        #[command(flatten)]
+        grant: Grant,
     },
     /// Take back the rights that were granted on exactly this service or prefix
     RevokeService {
@@ -86,6 +92,25 @@ pub struct Role {
     /// Role name
     #[arg(value_name = "ROLE")]
     name: String,
+}
+
+#[derive(Args, Debug)]
+pub struct Grant {
+    /// Take back the other rights that the role has on exactly this scope, instead of adding to them
+    #[arg(long)]
+    replace: bool,
+}
+
+impl Grant {
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        if !self.replace {
+            request
+                .metadata_mut()
+                .insert("quorate-grant", MetadataValue::from_static("add"));
+        }
+        request
+    }
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -152,6 +177,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
             role: Role { name },
             permission,
             keys,
+            grant,
         } => {
             let (key, range_end) = keys.range()?;
             let perm_type = match permission {
@@ -168,7 +194,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                 }),
             };
             server
-                .call(server.admin.role_grant_permission(request))
+                .call(server.admin.role_grant_permission(grant.request(request)))
                 .await?;
             (name, "updated")
         }
@@ -191,6 +217,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
             role: Role { name },
             rights,
             services,
+            grant,
         } => {
             let request = GrantServiceRequest {
                 role: name.clone(),
@@ -199,7 +226,9 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                     ..rights
                 }),
             };
-            server.call(server.admin.grant_service(request)).await?;
+            server
+                .call(server.admin.grant_service(grant.request(request)))
+                .await?;
             (name, "updated")
         }
         RoleCommand::RevokeService {

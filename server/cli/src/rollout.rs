@@ -18,6 +18,7 @@ use serde_json::Value;
 
 use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
+use super::consent::Consent;
 use super::output::{Format, Printer};
 use super::{Connection, Ending, Group, progress, seconds};
 
@@ -87,14 +88,15 @@ pub struct Change {
 pub struct Shift {
     #[command(flatten)]
     change: Change,
-    /// On a terminal, do not ask before moving calls to a subset without instances, or to a canary that has failed
-    #[arg(long, short)]
-    yes: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
-    let is_confirmed =
-        matches!(&action, Some(Action::Promote { shift, .. } | Action::Abort(shift)) if shift.yes);
+    let consent = match &action {
+        Some(Action::Promote { shift, .. } | Action::Abort(shift)) => shift.consent,
+        _ => Consent::default(),
+    };
     let change = |action, Change { subject, signing }| (subject, Some((action, signing)));
     let (subject, change) = match action.unwrap_or(Action::List) {
         Action::List => return list(&connection).await,
@@ -110,7 +112,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     let rollout = match change {
         None => get(&connection, &service).await?,
         Some((action, signing)) => {
-            let warned = warn_first(&connection, &service, action, is_confirmed).await?;
+            let warned = warn_first(&connection, &service, action, consent).await?;
             let request = ChangeRolloutRequest {
                 service: Some(service.clone()),
                 action: action.into(),
@@ -140,12 +142,12 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
         .map_err(late)?
 }
 
-/// Returns whether the action has a warning. A user who has typed the command must then confirm it.
+/// Returns whether the action has a warning. It then needs consent.
 async fn warn_first(
     connection: &Connection,
     service: &ServiceKey,
     action: RolloutAction,
-    is_confirmed: bool,
+    consent: Consent,
 ) -> Result<bool, Failure> {
     use RolloutAction::{Abort, Promote, PromoteFull};
     if ![Promote, PromoteFull, Abort].contains(&action) {
@@ -160,10 +162,7 @@ async fn warn_first(
         return Ok(false);
     };
     warn(&warning.text);
-    if is_confirmed || super::consent::is_given().await {
-        return Ok(true);
-    }
-    Err(Failure::new(Exit::Failed, "the rollout is unchanged"))
+    consent.require().await.map(|()| true)
 }
 
 pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result<Rollout, Failure> {

@@ -149,6 +149,7 @@ fn print_token(
         role: record.role,
         addresses: addresses([&given, &created.client_urls, &connection.endpoints]),
     };
+    crate::output::protect_stdout()?;
     let printer = Printer::new(connection.output);
     match printer.format() {
         Format::Table => printer.raw(token.encode().as_bytes())?,

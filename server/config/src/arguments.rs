@@ -119,7 +119,7 @@ settings! {
     cors: Vec<Origin>,
 
     /// Comma-separated host names that HTTP requests may address; others get 421. IP addresses, localhost and the
-    /// advertised names are always allowed, and gRPC is not affected [default: any, except for cookie logins, the console and its routes]
+    /// advertised names are always allowed, and gRPC is not affected [default: any for programs, and none for browsers]
     #[arg(long, env = "QUORATE_HOST_WHITELIST", value_name = "HOST", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     host_whitelist: Vec<AllowedHost>,
@@ -156,6 +156,18 @@ settings! {
     #[arg(long, env = "QUORATE_SECURE", value_name = "BOOL", num_args = 0..=1,
           default_missing_value = "true", help_heading = "Secure cluster", hide_env_values = true)]
     secure: bool,
+
+    /// Use --secure for a new data directory, unless --insecure or a certificate file is set. An existing directory stays
+    /// as it is. The packages and the image set this [default: false]
+    #[arg(long, env = "QUORATE_SECURE_IF_NEW", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Secure cluster", hide_env_values = true)]
+    secure_if_new: bool,
+
+    /// Listen beyond loopback without authentication, or with a peer port that needs no member's certificate. Whoever
+    /// reaches such a port can read and change everything [default: false]
+    #[arg(long, env = "QUORATE_INSECURE", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Addresses", hide_env_values = true)]
+    insecure: bool,
 
     /// Join a secure cluster with the token in this file, from 'quorate token create'. Implies --secure. Needed only
     /// until the member has joined
@@ -493,6 +505,12 @@ settings! {
     #[arg(long, env = "QUORATE_BACKUP_ENCRYPT_TO", value_name = "KEY", value_delimiter = ',',
           help_heading = "Backups", hide_env_values = true)]
     backup_encrypt_to: Vec<String>,
+
+    /// Write backups without encryption although authentication is enabled. Whoever reads one can then act as root of
+    /// the running cluster [default: false]
+    #[arg(long, env = "QUORATE_BACKUP_UNENCRYPTED", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true", help_heading = "Backups", hide_env_values = true)]
+    backup_unencrypted: bool,
 
     /// Time between two backups [default: 1h]
     #[arg(long, env = "QUORATE_BACKUP_INTERVAL", value_name = "DURATION",

@@ -15,6 +15,8 @@ pub struct BackupSettings {
     pub to: String,
     /// Public keys, as they were given.
     pub encrypt_to: Vec<String>,
+    /// Whether the operator has declined encryption.
+    pub may_be_plain: bool,
     pub interval: Duration,
     /// Number of backups to keep, at least 1.
     pub keep: usize,
@@ -64,6 +66,7 @@ impl BackupSettings {
         Ok(Some(Self {
             to,
             encrypt_to,
+            may_be_plain: settings.backup_unencrypted.unwrap_or_default(),
             interval,
             keep,
             log_interval,

@@ -22,6 +22,7 @@ mod trace_url;
 pub mod values;
 mod variables;
 
+use std::net::SocketAddr;
 use std::num::{NonZeroU16, NonZeroUsize};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -87,6 +88,10 @@ pub struct Config {
     pub listen_metrics: Vec<ListenAddress>,
     /// The front ends fill this in before the ports are bound.
     pub front_end_ports: Vec<FrontEndPort>,
+    /// The sockets that front ends have bound themselves.
+    pub front_end_sockets: Vec<SocketAddr>,
+    /// Whether ports beyond loopback may be unprotected.
+    pub insecure: bool,
     pub tls: TlsSettings,
     pub front_ends: FrontEndSettings,
     /// Whether the settings came from `quorate etcd`.
@@ -231,6 +236,8 @@ impl Config {
                 .unwrap_or_else(|| vec![fixed("127.0.0.1:2380")]),
             listen_metrics: settings.listen_metrics_urls.unwrap_or_default(),
             front_end_ports: Vec::new(),
+            front_end_sockets: Vec::new(),
+            insecure: settings.insecure.unwrap_or_default(),
             tls: TlsSettings::of(settings.tls),
             front_ends: settings.front_ends,
             from_etcd: settings.from_etcd,

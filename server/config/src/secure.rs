@@ -80,6 +80,8 @@ enum TokenSource {
 pub struct SecureSettings {
     /// Whether secure mode is on: by a flag or, after [`Config::make_secure`], by the data directory.
     pub enabled: bool,
+    /// Whether a new data directory turns it on.
+    pub if_new: bool,
     pub ca: Option<CaFiles>,
     pub extra_hosts: Vec<String>,
     /// `None`: the default.
@@ -126,6 +128,9 @@ impl SecureSettings {
         }
         Ok(Self {
             enabled: is_implied || settings.secure == Some(true),
+            if_new: settings.secure_if_new == Some(true)
+                && settings.secure.is_none()
+                && settings.insecure != Some(true),
             ca,
             extra_hosts: settings.tls_san.clone().unwrap_or_default(),
             lifetime,

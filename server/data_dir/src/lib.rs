@@ -54,8 +54,7 @@ pub struct DataDir {
     path: PathBuf,
     identity: Identity,
     used_before: bool,
-    // Held for its lock.
-    _lock: Lock,
+    lock: Lock,
 }
 
 impl DataDir {
@@ -122,7 +121,7 @@ impl DataDir {
             path: path.to_owned(),
             identity,
             used_before,
-            _lock: lock,
+            lock,
         })
     }
 
@@ -138,6 +137,23 @@ impl DataDir {
         removed
             .and_then(|()| sync(&self.path))
             .map_err(|error| io_failure(&self.path, "remove the NEW file", &error))
+    }
+
+    /// Checks that a running member's files are still those at its path. Blocks for the disk.
+    ///
+    /// # Errors
+    /// The directory, its log or its store was deleted, moved or replaced.
+    pub fn require_present(&self) -> Result<(), Failure> {
+        let is_empty = |part: PathBuf| entries(&part).is_ok_and(|names| names.is_empty());
+        if !(self.lock.is_detached(&self.path) || is_empty(self.wal()) || is_empty(self.store())) {
+            return Ok(());
+        }
+        let message = format!(
+            "data directory {}: its files were deleted or moved while the server ran, so a restart would lose \
+             further writes; put them back, replace this member, or restore a backup",
+            self.path.display()
+        );
+        Err(Failure::new(Exit::Storage, message).caused_by_damage())
     }
 
     /// A failure that names this directory.
@@ -208,10 +224,14 @@ impl DataDir {
                 .recursive(true)
                 .mode(0o700)
                 .create(&part)?;
-            if part.metadata()?.mode() & 0o007 != 0
-                && let Err(error) = fs::set_permissions(&part, fs::Permissions::from_mode(0o700))
-            {
-                tracing::warn!(%error, path = %part.display(), "other users of this machine can read this directory; run 'chmod 700' on it");
+            if part.metadata()?.mode() & 0o007 != 0 {
+                fs::set_permissions(&part, fs::Permissions::from_mode(0o700)).map_err(|error| {
+                    let why = format!(
+                        "every user can enter {}; run 'chmod o-rwx' on it ({error})",
+                        part.display()
+                    );
+                    io::Error::new(error.kind(), why)
+                })?;
             }
         }
         sync(&self.path)

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use quorate_server_base::failure::Failure;
@@ -15,7 +15,7 @@ pub(super) const FILE: &str = "LOCK";
 /// Held until it is dropped.
 #[derive(Debug)]
 pub(super) struct Lock {
-    _file: File,
+    file: File,
     /// The directory, if it was created for this lock and is to go with it.
     created: Option<PathBuf>,
 }
@@ -35,10 +35,15 @@ impl Lock {
             )),
             Locked::Failed(error) => io_failure(path, "lock the directory", &error),
         })?;
-        Ok(Self {
-            _file: file,
-            created,
-        })
+        Ok(Self { file, created })
+    }
+
+    /// Whether the directory no longer has the file that is locked.
+    pub(super) fn is_detached(&self, path: &Path) -> bool {
+        match (self.file.metadata(), fs::metadata(path.join(FILE))) {
+            (Ok(held), Ok(found)) => (held.dev(), held.ino()) != (found.dev(), found.ino()),
+            (_, found) => found.is_err_and(|error| error.kind() == io::ErrorKind::NotFound),
+        }
     }
 
     /// Call it once the directory has an identity. Until then, a failure leaves no new directory behind.

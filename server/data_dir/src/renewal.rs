@@ -42,7 +42,7 @@ impl DataDir {
             path: path.to_owned(),
             identity: new,
             used_before: false,
-            _lock: lock,
+            lock,
         }))
     }
 }

@@ -97,7 +97,7 @@ impl DataDir {
             path: path.to_owned(),
             identity: new,
             used_before: false,
-            _lock: lock,
+            lock,
         })
     }
 }

@@ -35,8 +35,8 @@ use std::time::Duration;
 use quorate_server_api::{FrontEnd, Methods, request_metrics};
 use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config::{Config, InitialClusterState};
-use quorate_server_data_dir::{DataDir, InitialCluster};
-use quorate_server_node::auth::Jwt;
+use quorate_server_data_dir::{DataDir, Identity, InitialCluster};
+use quorate_server_node::auth::{Exposure, Jwt};
 
 use self::ready_file::ReadyFile;
 use self::server::Server;
@@ -88,7 +88,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let destination = config
         .backups
         .as_ref()
-        .map(quorate_server_backup::destination);
+        .map(|settings| quorate_server_backup::destination(settings, &config.data_dir));
     let destination = destination
         .transpose()
         .map_err(|why| Failure::new(Exit::Usage, why))?;
@@ -108,6 +108,8 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let prepared = config.secure.enabled.then(|| prepare(&mut config));
     let (renewal, _undo) = prepared.transpose()?.unzip();
     let listeners = listeners.secure(&config)?;
+    let exposure =
+        check_exposure(&config, &listeners).map_err(|why| Failure::new(Exit::Usage, why))?;
     if config.from_etcd {
         etcd_import::run(&config, &background)?;
     }
@@ -167,6 +169,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             &data_dir,
             renewal,
             destination,
+            exposure,
         )
         .await?;
         let opening = server.open(&config, &addresses, &data_dir, &ready_file);
@@ -184,6 +187,21 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     // Dropped, it would wait for whoever still reads everything there is, to hash it.
     background.shutdown_timeout(CHORES_WITHIN);
     ended
+}
+
+/// Rejects unsafe settings before the directory gets an identity, if the state of authentication is known by then. A
+/// directory that has run without --secure cannot take that flag any more.
+fn check_exposure(config: &Config, listeners: &Listeners) -> Result<Exposure, String> {
+    let exposure = Exposure::of(config, &listeners.tls)?;
+    let bootstraps = Identity::of_directory(&config.data_dir).is_none()
+        && config.join.is_empty()
+        && config.join_or_bootstrap.is_empty()
+        && config.initial_cluster_state == InitialClusterState::New
+        && !(config.auto_repair || config.from_etcd);
+    if config.secure.enabled || bootstraps {
+        exposure.check(config.secure.enabled)?;
+    }
+    Ok(exposure)
 }
 
 /// Rejects a used data directory if the flags name another cluster than its own.

@@ -12,7 +12,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::{address, authority};
 use quorate_server_config::{CaFiles, Config};
 use quorate_server_data_dir::secure::{Enrollment, Setup, Undo};
-use quorate_server_data_dir::{Origin, secure as directory};
+use quorate_server_data_dir::{Identity, Origin, secure as directory};
 use quorate_server_node::tasks::credentials::{Renewal, load_given};
 use tokio::runtime::Runtime;
 
@@ -26,7 +26,9 @@ use crate::listener::Addresses;
 /// Another setting contradicts it.
 pub(super) fn decide(config: &mut Config) -> Result<(), Failure> {
     let path = &config.data_dir;
+    let has_own_tls = config.tls.client.has_certificate() || config.tls.peer.has_certificate();
     let is_secure = config.secure.enabled
+        || (config.secure.if_new && !has_own_tls && Identity::of_directory(path).is_none())
         || directory::is_marked(path)
         || (directory::is_freshly_restored(path)
             && records::authority(&directory::stored_catalog(path)?).is_some());
@@ -155,7 +157,8 @@ fn generate(config: &Config, setup: &Setup) -> Result<Authority, Failure> {
         return Err(usage(
             "the members of a secure cluster need one CA. To join a running cluster, give --join a token from 'quorate \
              token create'. To start several members at once, create a CA with 'quorate cert create-ca' and give it to \
-             each with --ca-cert-file and --ca-key-file",
+             each with --ca-cert-file and --ca-key-file. For a cluster without TLS and authentication, use --insecure \
+             instead of --secure",
         ));
     }
     Authority::generate(authority::now()).map_err(failed)

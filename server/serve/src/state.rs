@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_raft::{
     ConsensusThread, Directory, DiskTimer, Member as NodeMember, Node, NodeConfig, Peers, RaftFault,
@@ -17,6 +18,7 @@ use crate::bootstrap;
 
 /// Maximum number of non-voters. Each member has a connection to and from each of the others.
 pub(crate) const MAX_NON_VOTERS: usize = 128;
+const PRESENCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Recovers, or founds, what a data directory holds. Blocks for as long as that takes.
 ///
@@ -73,6 +75,19 @@ pub(super) fn open(
         .map_err(|fault| node_failure(data_dir.path(), &fault))?;
     data_dir.mark_started()?;
     Ok((store, node))
+}
+
+/// Returns when the directory is deleted or replaced. Open files would go on accepting writes that no restart finds.
+pub(super) async fn until_lost(data_dir: &Arc<DataDir>) -> Failure {
+    loop {
+        tokio::time::sleep(PRESENCE_INTERVAL).await;
+        let data_dir = Arc::clone(data_dir);
+        if let Ok(Err(failure)) =
+            tokio::task::spawn_blocking(move || data_dir.require_present()).await
+        {
+            return failure;
+        }
+    }
 }
 
 /// The size of log segments that a test asks for, raised so that the largest entry fits. A start writes a whole segment

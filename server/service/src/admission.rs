@@ -34,7 +34,7 @@ struct Parts {
     auth: Auth,
     registry: RegistryService,
     maintenance: Maintenance,
-
+    grants: tokio::sync::Mutex<()>,
     compaction_requests: watch::Sender<()>,
 }
 
@@ -75,13 +75,20 @@ impl Service {
                     let site = site.clone();
                     move || site.network()
                 },
-            ),
+            )
+            .with_audit_log(site.member().ok().cloned()),
             maintenance: Maintenance::default(),
+            grants: tokio::sync::Mutex::default(),
             compaction_requests: watch::Sender::default(),
             site,
             auth,
         }));
         (service, trusted)
+    }
+
+    /// Held while a grant adds to a role's rights.
+    pub(super) fn grants(&self) -> &tokio::sync::Mutex<()> {
+        &self.0.grants
     }
 
     /// Admits any user to the registry, by this member's copy of the users.

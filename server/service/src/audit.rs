@@ -73,13 +73,7 @@ impl Service {
                 finish(async move { replace(&member, name, action, signature).await }).await;
             }
         } else if name.is_none() {
-            let member = member.clone();
-            finish(async move {
-                if append(&member, &action, &signature).await.is_none() {
-                    tracing::warn!(action, "cannot write a change to the audit log");
-                }
-            })
-            .await;
+            append_afterwards(member.clone(), action, signature).await;
         }
         result
     }
@@ -111,6 +105,24 @@ pub(super) fn signed(signature: Option<v1::Signature>, user: &User) -> v1::Signa
 /// Writes a record to the process log, which is not bounded and needs no quorum.
 pub(super) fn log(action: &str, signature: &v1::Signature) {
     tracing::info!(user = ?signature.user, ?action, "audit");
+}
+
+/// Records a change that was made without a quorum. Without a member or its leader, only the process log has it.
+pub(super) async fn record(member: Option<&Member>, action: String, signature: v1::Signature) {
+    let action = printable(&action, MAX_TEXT);
+    log(&action, &signature);
+    if let Some(member) = member {
+        append_afterwards(member.clone(), action, signature).await;
+    }
+}
+
+async fn append_afterwards(member: Member, action: String, signature: v1::Signature) {
+    finish(async move {
+        if append(&member, &action, &signature).await.is_none() {
+            tracing::warn!(action, "cannot write a change to the audit log");
+        }
+    })
+    .await;
 }
 
 fn outcome(status: &ServiceError) -> String {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_auth::{AuthError, AuthState, Change, External, ROOT, Rights};
 use quorate_proto::authpb::{Permission, permission};
 use quorate_proto::etcdserverpb as pb;
+use quorate_proto::log::command::Op;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
 use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
 use quorate_server_node::auth::{imported_hash, new_token_key, random_text};
@@ -29,10 +30,25 @@ impl Service {
     pub(super) async fn change_auth(
         &self,
         caller: &Caller,
-        change: Change,
+        mut change: Change,
     ) -> Result<(), ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
         quorate_auth::validate(&change).map_err(from_error)?;
+        if matches!(change, Change::Enable(_) | Change::Disable(_)) {
+            let checked = self
+                .auth()
+                .exposure()
+                .check(matches!(change, Change::Enable(_)));
+            let restart = |why| format!("the members need other settings first: {why}");
+            checked.map_err(|why| from_code(ErrorCode::FailedPrecondition, &restart(why)))?;
+        }
+        // Concurrent grants on one scope must each see the one before.
+        let mut _granting = None;
+        if caller.adds_rights {
+            _granting = Some(self.grants().lock().await);
+            member.require_quorum().await?;
+            member.auth_state().keep_granted_rights(&mut change);
+        }
         let action = quorate_auth::describe(&change);
         let inherited = super::sso::inherited_role(&member.auth_state(), &change);
         let changing = member.change_auth(identity.actor(), change);
@@ -167,6 +183,16 @@ impl Service {
             .log_in(caller.login_source, name, password)
             .await;
         token.map_err(|error| if is_current { error } else { error.stale() })
+    }
+
+    /// Ends the caller's token at every member and edge node. Without a valid token, it does nothing.
+    pub async fn log_out(&self, caller: &Caller) -> Result<(), ServiceError> {
+        let member = self.site().member().map_err(from_error)?;
+        if let Some(logout) = self.auth().logout(&caller.credentials, &member.catalog())? {
+            member.propose_own(Op::Amend(logout)).await?;
+            self.auth().apply_logouts(&member.catalog());
+        }
+        Ok(())
     }
 
     /// Needs a quorum, as in etcd, unless the caller accepts the local copy.

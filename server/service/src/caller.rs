@@ -28,6 +28,10 @@ pub struct Caller {
     pub wants_exact_roles: bool,
     /// `quorate snapshot save`, which gets Quorate's own format in etcd mode too.
     pub wants_native_snapshot: bool,
+    /// `quorate snapshot save --stale`, which gets the member's own state without a quorum.
+    pub accepts_stale_snapshot: bool,
+    /// A grant adds to the role's rights on the same scope. In etcd's API, it replaces them.
+    pub adds_rights: bool,
     /// The address that the request came from, unless it names a proxy on its way.
     pub source: Option<IpAddr>,
     /// Whether only an edge node on another host has seen `source`.

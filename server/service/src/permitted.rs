@@ -492,6 +492,7 @@ impl Trusted {
             user: user.into(),
             generation: 0,
             revision: None,
+            login: 0,
         });
         let caller = Caller::default().pinned(identity);
         caller.exempt();

@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, Fuse};
 use quorate_auth::ServiceRight::{Discover, Register};
 use quorate_proto::{convert, v1};
+use quorate_server_catalog::catalog;
 use quorate_types::{Error, ServiceKey, worker};
 
 use super::{Caller, RegistryService, audit};
@@ -36,12 +37,17 @@ impl RegistryService {
     ) -> Result<v1::DeregisterResponse, Error> {
         let registry = self.admit(caller, request.service.as_ref(), Register)?;
         let user = self.user(caller)?;
+        request
+            .signature
+            .iter()
+            .try_for_each(catalog::check_signature)?;
         let response = registry.deregister(&request).await?;
-        // Only the removal of a session's instance has a warning. The replicated log would need a quorum.
-        if !response.warning.is_empty() && user.identity().name().is_some() {
+        // A warning means that the instance had a session, so the caller is not its provider.
+        if response.removed && (request.signature.is_some() || !response.warning.is_empty()) {
             let service = convert::service_key(request.service.as_ref())?;
             let action = format!("deregister instance {} of {service}", request.id);
-            audit::log(&action, &audit::signed(None, &user));
+            let signature = audit::signed(request.signature, &user);
+            Box::pin(audit::record(self.audit_log.as_ref(), action, signature)).await;
         }
         Ok(response)
     }

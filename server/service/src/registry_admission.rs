@@ -22,7 +22,7 @@ use super::throttle::Throttle;
 /// The namespace that stands for all namespaces in a scope.
 pub const ALL_NAMESPACES: &str = "*";
 
-/// Registration and discovery; cheap to clone. It holds no member, so it cannot wait for a quorum.
+/// Registration and discovery; cheap to clone. It never depends on a quorum.
 #[derive(Clone)]
 pub struct RegistryService {
     registry: Opaque<Registry>,
@@ -34,6 +34,8 @@ pub struct RegistryService {
     /// The template of links to traces; empty: none.
     pub(super) trace_url: Arc<str>,
     pub(super) throttle: Throttle,
+    /// The member that writes the audit log; `None` on an edge node.
+    pub(super) audit_log: Option<quorate_server_node::member::Member>,
 }
 
 impl RegistryService {
@@ -54,7 +56,15 @@ impl RegistryService {
             network: Arc::new(network),
             trace_url: trace_url.into(),
             throttle,
+            audit_log: None,
         }
+    }
+
+    pub(crate) fn with_audit_log(
+        self,
+        audit_log: Option<quorate_server_node::member::Member>,
+    ) -> Self {
+        Self { audit_log, ..self }
     }
 
     /// For the tests of front ends: a registry without a cluster or users.

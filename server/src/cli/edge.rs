@@ -22,8 +22,8 @@ const HELP: &str = "\
 Examples:
   quorate edge --join 10.0.0.1:2379 --listen-dns 127.0.0.1:8600 --listen-consul 127.0.0.1:8500
       Be this host's local agent, with clients on 127.0.0.1:2379
-  quorate edge --join 10.0.0.1:2379 --listen-client 10.0.0.9:2379 --take-clients
-      Take sessions off the members
+  quorate edge --join 10.0.0.1:2379 --listen-client 10.0.0.9:2379 --take-clients --insecure
+      Take sessions off the members of an open cluster
   quorate edge --join-token-file edge-token
       Join a cluster that runs with --secure
 

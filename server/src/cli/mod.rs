@@ -82,7 +82,7 @@ Exit codes of client commands:
   5  A snapshot cannot be read or written, or is corrupt
   6  Key, lease, lock, instance, member, override or election leader not found
   7  No server is reachable, or the cluster has no leader
-  8  A lock or leadership was not acquired, or a request or wait timed out
+  8  A lock or leadership was not acquired, a request or wait timed out, or a change needs --yes
   9  The lock or leadership was lost while the wrapped command ran, or a kept-alive lease ended
  10  'quorate doctor' or 'quorate bridge status' found a problem
  11  The rollout that --wait waited for was rolled back or aborted
@@ -101,16 +101,15 @@ const SERVE_EXAMPLES: &str = "\
 Examples:
   quorate serve
       Run a single member with data in ./quorate.data and clients on 127.0.0.1:2379
-  quorate serve --data-dir /var/lib/quorate --listen-client 10.0.0.1:2379
-      Accept clients from other machines
+  quorate serve --secure --name one --listen-client 10.0.0.1:2379 --listen-peer 10.0.0.1:2380
+      Accept clients and members from other machines, with TLS and authentication
+  quorate serve --join-token-file token --name two --listen-client 10.0.0.2:2379 --listen-peer 10.0.0.2:2380
+      Join that cluster with the output of 'quorate token create', and become a voter after catching up
   quorate serve --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --ready-file ready.json
       For tests: pick free ports and write them to ready.json
-  quorate serve --name one --listen-peer 10.0.0.1:2380 --listen-client 10.0.0.1:2379 \\
+  quorate serve --insecure --name one --listen-peer 10.0.0.1:2380 --listen-client 10.0.0.1:2379 \\
       --initial-cluster one=10.0.0.1:2380,two=10.0.0.2:2380,three=10.0.0.3:2380
-      Bootstrap three members: run this on each, with its own name and listen addresses
-  quorate serve --name four --listen-peer 10.0.0.4:2380 --listen-client 10.0.0.4:2379 \\
-      --join 10.0.0.1:2380
-      Join that cluster, and become a voter after catching up
+      Bootstrap three open members on a trusted network: run this on each, with its own name and listen addresses
   QUORATE_LOG_FORMAT=json quorate serve --config /etc/quorate.toml
       Read settings from a file, and override one with an environment variable
 
@@ -124,11 +123,11 @@ and exits. A second signal makes it exit immediately, with 128 plus the signal's
 Exit codes of the server:
   0  Clean shutdown
   1  Any failure not listed below
-  2  Invalid flag, environment variable or configuration file
+  2  Invalid flag, environment variable or configuration file, or settings that are unsafe
   3  Cannot listen on an address
   4  Bootstrap failed, or the data directory is unusable: not writable, not Quorate's,
      in a newer format, in use by another process, or left by a removed member
-  5  Stored data cannot be read or written, or is corrupt";
+  5  Stored data cannot be read or written, is corrupt, or was deleted";
 
 /// Runs a command line, the program's name first.
 pub(crate) fn run(line: impl IntoIterator<Item = OsString>) -> ExitCode {

@@ -7,6 +7,18 @@ use quorate_server_base::failure::{Exit, Failure};
 
 use super::line::Line;
 
+/// The commands and flags that destroy data in bulk. None is suggested for a mistyped one.
+const DESTRUCTIVE: [&str; 8] = [
+    "compact",
+    "del",
+    "delete",
+    "purge",
+    "--discard-writes",
+    "--force-new-cluster",
+    "--prune",
+    "--purge",
+];
+
 /// Prints what clap has to say: help and version on stdout, a mistake as one line on stderr.
 pub(super) fn report(error: &clap::Error, line: &Line) -> ExitCode {
     match error.kind() {
@@ -65,12 +77,16 @@ fn variable_of<'a>(error: &clap::Error, line: &'a Line) -> Option<&'a str> {
 }
 
 fn suggestion(value: &ContextValue) -> Option<&str> {
-    match value {
-        ContextValue::String(name) => Some(name),
-        // The likeliest comes last.
-        ContextValue::Strings(names) => names.last().map(String::as_str),
-        _ => None,
-    }
+    let names = match value {
+        ContextValue::String(name) => std::slice::from_ref(name),
+        ContextValue::Strings(names) => names,
+        _ => return None,
+    };
+    // The likeliest comes last.
+    names
+        .iter()
+        .map(String::as_str)
+        .rfind(|name| !DESTRUCTIVE.contains(name))
 }
 
 #[cfg(test)]
@@ -110,6 +126,23 @@ mod tests {
     fn a_command_without_its_separator_gets_a_hint() {
         let line = told(&["quorate", "lock", "x", "echo", "hi"]);
         assert!(line.contains("put '--' before"), "{line}");
+    }
+
+    #[test]
+    fn a_destructive_command_is_never_suggested() {
+        for line in [
+            &["quorate", "queue", "pause", "q"][..],
+            &["quorate", "dl", "key"],
+            &["quorate", "config", "push", ".", "--prun"],
+        ] {
+            let line = told(line);
+            assert!(
+                DESTRUCTIVE
+                    .iter()
+                    .all(|name| !line.contains(&format!("mean '{name}'"))),
+                "{line}"
+            );
+        }
     }
 
     #[test]

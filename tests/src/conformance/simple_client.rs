@@ -61,7 +61,11 @@ impl SimpleCall {
             Self::Deregister(_) => {
                 let (service, id) = (Some(service()?), text("id")?);
                 let mut registry = RegistryClient::connect(url).await?;
-                let answer = registry.deregister(DeregisterRequest { service, id });
+                let answer = registry.deregister(DeregisterRequest {
+                    service,
+                    id,
+                    signature: None,
+                });
                 if !answer.await?.into_inner().removed {
                     bail!("there was no such instance");
                 }

@@ -215,6 +215,7 @@ async fn a_write_that_a_persistent_instance_would_undo_is_rejected() -> Result<(
             ..Default::default()
         }),
         id: "db:1".to_owned(),
+        signature: None,
     };
     let mut grpc = RegistryClient::new(connect(&server).await?);
     let rejected = grpc

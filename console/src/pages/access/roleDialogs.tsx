@@ -62,12 +62,8 @@ function useText(initial = '') {
   return [value, input] as const;
 }
 
-function Replaces({ users }: Pick<Props, 'users'>) {
-  return (
-    <p className="muted">
-      This applies to {plural(users, 'user')} at once, and replaces the role’s rights on exactly the same scope.
-    </p>
-  );
+function Effect({ users }: Pick<Props, 'users'>) {
+  return <p className="muted">This adds to the role’s rights, and applies to {plural(users, 'user')} at once.</p>;
 }
 
 export function NewRole({ onClose }: Pick<Props, 'onClose'>) {
@@ -113,7 +109,7 @@ export function GrantKeys({ role, users, onClose }: Props) {
     range: { key, range_end: end || '\0' },
     all: { key: '', prefix: true },
   }[scope];
-  const grant = useAction(() => setRights(role, { rights, ...range }), { success: 'Granted' });
+  const grant = useAction(() => setRights(role, { rights, add: true, ...range }), { success: 'Granted' });
   return (
     <Confirm
       title="Grant rights on keys"
@@ -138,7 +134,7 @@ export function GrantKeys({ role, users, onClose }: Props) {
         </Field>
       )}
       {boxes}
-      <Replaces users={users} />
+      <Effect users={users} />
     </Confirm>
   );
 }
@@ -147,9 +143,8 @@ export function GrantServices({ role, users, onClose }: Props) {
   const [namespace, namespaceInput] = useText('default');
   const [service, serviceInput] = useText();
   const [rights, boxes] = useRights(SERVICE_RIGHTS);
-  const grant = useAction(() => setRights(role, { rights, namespace: namespace.trim(), service: service.trim() }), {
-    success: 'Granted',
-  });
+  const scope = { namespace: namespace.trim(), service: service.trim() };
+  const grant = useAction(() => setRights(role, { rights, add: true, ...scope }), { success: 'Granted' });
   return (
     <Confirm
       title="Grant rights on services"
@@ -165,7 +160,7 @@ export function GrantServices({ role, users, onClose }: Props) {
         {serviceInput}
       </Field>
       {boxes}
-      <Replaces users={users} />
+      <Effect users={users} />
     </Confirm>
   );
 }

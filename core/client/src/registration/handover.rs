@@ -63,6 +63,7 @@ impl Registered {
         let request = v1::DeregisterRequest {
             service: Some(self.service().into()),
             id,
+            signature: None,
         };
         let attempt = |connection: Arc<Connection>, time| {
             let request = timed(request.clone(), time);

@@ -188,6 +188,7 @@ async fn what_somebody_else_removed_stays_away() {
     let request = v1::DeregisterRequest {
         service: Some(key("web")),
         id: "h:1".into(),
+        signature: None,
     };
     assert!(server.registry.deregister(&request).await.unwrap().removed);
     assert_eq!(

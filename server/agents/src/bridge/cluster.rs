@@ -159,6 +159,7 @@ impl Registry for Cluster<'_> {
         let request = v1::DeregisterRequest {
             service: self.key(&copy.service),
             id: copy.instance.id.clone(),
+            signature: None,
         };
         Box::pin(async move {
             self.call(|server| server.deregister(request))

@@ -74,6 +74,7 @@ pub(super) async fn run(connection: &Connection, arguments: GatewayArguments) ->
         directory: absolute(&arguments.cert_dir)?,
     });
     if access.authorization.is_some() {
+        quorate_server_cli::output::protect_stdout()?;
         warn("the bootstrap contains the password or token; keep it private");
     }
     let beside = access

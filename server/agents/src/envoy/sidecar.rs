@@ -32,7 +32,7 @@ pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate envoy sidecar --service shop --port 8080 --credentials shop.pem
       Register the program on 127.0.0.1:8080 as 'shop', behind mutual TLS, until interrupted
-  quorate envoy sidecar --service shop --port 8080 --upstream orders=9001 --upstream billing/pay=9002 -- ./shop
+  quorate envoy sidecar --service shop --port 8080 --credentials shop.pem --upstream orders=9001 --upstream billing/pay=9002 -- ./shop
       Also run ./shop, which calls 'orders' at http://127.0.0.1:9001, and exit with its exit code
 
 The instance is up while the program passes --probe, and has the address of Envoy's listener. On a signal, it is \
@@ -240,8 +240,11 @@ fn settings(
     let held: Vec<_> = upstreams.values().map(bind).collect::<Result<_, _>>()?;
     let listen = bind(&arguments.listen)?.1;
     drop(held);
+    if !arguments.no_mtls {
+        require_identity(access, &service)?;
+    }
     Ok(sidecar::Settings {
-        mtls: !arguments.no_mtls && has_identity(access, &service)?,
+        mtls: !arguments.no_mtls,
         service,
         listen,
         program: arguments.port,
@@ -267,13 +270,12 @@ fn bind(address: &SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
     })
 }
 
-/// Whether there is a certificate. It must be one that callers accept for this service.
-fn has_identity(access: &Access, service: &ServiceKey) -> Result<bool, Failure> {
+/// Requires a certificate that callers accept for this service.
+fn require_identity(access: &Access, service: &ServiceKey) -> Result<(), Failure> {
     let Some(identity) = &access.identity else {
-        warn(
+        return Err(usage(
             "without --credentials there is no mutual TLS, and callers can claim any name; --no-mtls accepts that",
-        );
-        return Ok(false);
+        ));
     };
     let id = spiffe_id(service);
     if !access.uris.contains(&id) {
@@ -282,7 +284,7 @@ fn has_identity(access: &Access, service: &ServiceKey) -> Result<bool, Failure> 
             identity.certificate_file
         )));
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Fails early, and more clearly than Envoy's log, without a server or without the right to discover an upstream.

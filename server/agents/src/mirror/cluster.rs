@@ -199,12 +199,17 @@ impl Cluster {
         calls.buffered(CONCURRENT_CALLS).try_collect().await
     }
 
-    /// `false` also if the server does not say.
-    pub(super) async fn has_authentication(&self) -> bool {
-        let status = self
+    /// etcd 3.4 does not say, which counts as `false`.
+    pub(super) async fn has_authentication(&self) -> Result<bool, Stop> {
+        match self
             .try_call(self.channel.auth_status(AuthStatusRequest {}))
-            .await;
-        status.is_ok_and(|status| status.enabled)
+            .await
+        {
+            Ok(status) => Ok(status.enabled),
+            Err(error) if error.code() == ErrorCode::Unimplemented => Ok(false),
+            Err(error) if error.code() == ErrorCode::PermissionDenied => Ok(true),
+            Err(error) => Err(Stop::of(self.name, &error)),
+        }
     }
 }
 

@@ -82,18 +82,3 @@ pub(super) async fn carry(
     }
     Ok(())
 }
-
-/// A standby that is promoted beside a working primary is a clone or a drill, and must not attract edge nodes and links.
-pub(super) async fn withdraw_clone(source: &Cluster, standby: &Cluster) -> Result<(), Stop> {
-    if standby.standby_state().await?.is_standby || source.standby_state().await?.is_standby {
-        return Ok(());
-    }
-    let request = ForgetStandbyRequest {
-        cluster_id: standby.id,
-    };
-    source.call(source.channel.standby_forget(request)).await?;
-    warn(
-        "the destination was promoted while the source works, so the source's edge nodes and links stay with the source",
-    );
-    Ok(())
-}

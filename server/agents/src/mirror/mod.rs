@@ -71,10 +71,13 @@ pub struct MirrorArguments {
     /// changed are written again in the source, with the same values
     #[arg(long, conflicts_with = "verify")]
     discard_writes: bool,
-    /// Make a copy that never replaces the source: when promoted, it takes over neither the region and its links nor the
-    /// edge nodes
+    /// Make a copy that never replaces the source, as for a drill: its promotion does not demote the source, and it takes
+    /// over neither the region and its links nor the edge nodes
     #[arg(long, conflicts_with = "verify")]
     data_only: bool,
+    /// Copy a source that has authentication into a destination that has none
+    #[arg(long, env = "QUORATE_INSECURE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", hide_env_values = true)]
+    insecure: Option<bool>,
     /// With --once, announce the standby, so that it takes over the links and edge nodes when promoted [default: only if
     /// the source is demoted, or knows the standby already]
     #[arg(long, requires = "once", conflicts_with = "data_only")]
@@ -106,6 +109,7 @@ struct Mirror {
     once: bool,
     discards_writes: bool,
     is_data_only: bool,
+    is_insecure: bool,
     /// Whether a working primary is told of a new standby. A single run often makes a clone.
     announces: bool,
     /// The source's endpoints, for people.
@@ -134,6 +138,7 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
         once: arguments.once,
         discards_writes: arguments.discard_writes,
         is_data_only: arguments.data_only,
+        is_insecure: arguments.insecure.unwrap_or_default(),
         announces: arguments.announce || !arguments.once,
         handover_warning: Cell::default(),
         source: source.description(),
@@ -206,26 +211,19 @@ impl Mirror {
     async fn session(&self, from: &Side, to: &Side) -> Result<(), Stop> {
         let (source, mut destination) = connect(from, to).await?;
         let status = destination.probe_standby().await?;
-        if !self.is_attached.get()
-            && source.has_authentication().await
-            && !destination.has_authentication().await
+        if !self.is_insecure
+            && source.has_authentication().await?
+            && !destination.has_authentication().await?
         {
-            warn(
-                "the source has authentication on, and the destination does not: users and roles are not mirrored, so \
-                 anybody who reaches the destination can read its keys",
-            );
+            return Err(Stop::refused(
+                "the source needs a login, but the destination would serve its keys to anybody; enable authentication \
+                 there first. To accept the risk, pass --insecure (QUORATE_INSECURE=true)",
+            ));
         }
         let work = async {
             match status {
                 Some(status) => {
-                    let was_promoted = status.state.as_ref().is_some_and(|state| !state.is_standby);
-                    let ended =
-                        Box::pin(to_standby::run(self, &source, &destination, status)).await;
-                    if !was_promoted && matches!(ended, Err(Stop::Fatal(_))) {
-                        // The session's own failure is the one to report.
-                        drop(Box::pin(handover::withdraw_clone(&source, &destination)).await);
-                    }
-                    ended
+                    Box::pin(to_standby::run(self, &source, &destination, status)).await
                 }
                 None => Box::pin(to_etcd::run(self, &source, &destination)).await,
             }

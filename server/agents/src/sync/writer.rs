@@ -174,6 +174,7 @@ impl<'a> Writer<'a> {
             None => What::DeleteInstance(v1::DeregisterRequest {
                 service,
                 id: change.id.clone(),
+                signature: None,
             }),
         };
         let decision = v1::Decision {

@@ -8,8 +8,10 @@ use std::net::IpAddr;
 
 use axum::response::IntoResponse;
 use http::uri::Authority;
-use http::{HeaderMap, Request, Response, Uri, header};
+use http::{HeaderMap, Method, Request, Response, Uri, header};
 use quorate_server_base::printable::printable;
+use quorate_server_config::Config;
+use quorate_server_node::auth::Auth;
 use quorate_types::ErrorCode;
 use tonic::body::Body;
 use tower_http::cors::CorsLayer;
@@ -21,13 +23,15 @@ use crate::{Scope, caller};
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
 /// The origins and host names that requests may have.
-#[derive(Debug)]
+#[derive(Clone)]
 pub struct BrowserPolicy {
     pub(super) origins: Origins,
     /// The names of this server, beside `localhost` and IP addresses.
     hosts: Vec<String>,
-    /// Whether every HTTP request must have one of them, and not only a cookie login.
+    /// Whether every HTTP request must have one of them, and not only a browser's.
     checks_every_host: bool,
+    /// Set by [`guarding_loopback`](Self::guarding_loopback).
+    loopback_guard: Option<Auth>,
 }
 
 impl BrowserPolicy {
@@ -43,20 +47,36 @@ impl BrowserPolicy {
             origins,
             hosts: whitelist.iter().cloned().chain(advertised).collect(),
             checks_every_host: !whitelist.is_empty() && whitelist.iter().all(|host| host != "*"),
+            loopback_guard: None,
+        }
+    }
+
+    /// While only loopback protects the server, checks the host of every local request. In some browsers, a page can
+    /// make a GET look like a program's.
+    #[must_use]
+    pub fn guarding_loopback(self, config: &Config, auth: &Auth) -> Self {
+        let loopback_guard = (!config.insecure).then(|| auth.clone());
+        Self {
+            loopback_guard,
+            ..self
         }
     }
 
     /// Whether a request needs [`rejection`](Self::rejection). Those of gRPC clients never do.
-    pub(crate) fn concerns(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn concerns<B>(&self, request: &Request<B>) -> bool {
+        let headers = request.headers();
+        // A page's POST always has an origin.
+        let is_rpc = request.method() == Method::POST && is_grpc(headers);
         headers.contains_key(header::ORIGIN)
-            || (!is_grpc(headers)
-                && (self.checks_every_host || headers.contains_key(SEC_FETCH_SITE)))
+            || (!is_rpc
+                && (headers.contains_key(SEC_FETCH_SITE)
+                    || !self.is_own_host(request.uri(), headers)))
     }
 
     /// The response to a request that must not be served.
     pub fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let mut checked = self.check_site(request);
-        if self.checks_every_host {
+        if self.checks_every_host || (checked.is_ok() && self.may_be_rebound(request.headers())) {
             checked = self
                 .check_host(request.uri(), request.headers())
                 .and(checked);
@@ -64,20 +84,26 @@ impl BrowserPolicy {
         Some(checked.err()?.into_response().map(Body::new))
     }
 
-    /// The response to a page that may have reached this server through DNS rebinding, which TLS would have stopped.
-    pub fn rebinding_rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        let headers = request.headers();
-        let origin = headers.get(header::ORIGIN)?;
-        // WebSocket libraries send an origin too. A page cannot change the user agent of a WebSocket.
-        let agent = headers.get(header::USER_AGENT);
-        let is_library = super::wants_websocket(headers)
-            && agent.is_none_or(|agent| !agent.as_bytes().starts_with(b"Mozilla/"));
-        if is_library || Scope::is_tls() || self.origins.lists(origin) || self.origins.allows_any()
+    /// Whether a page may have sent the request after DNS rebinding, which TLS would have stopped.
+    fn may_be_rebound(&self, headers: &HeaderMap) -> bool {
+        let origin = headers.get(header::ORIGIN);
+        if Scope::is_tls()
+            || self.origins.allows_any()
+            || origin.is_some_and(|origin| self.origins.lists(origin))
         {
-            return None;
+            return false;
         }
-        let error = self.check_host(request.uri(), headers).err()?;
-        Some(error.into_response().map(Body::new))
+        let agent = headers.get(header::USER_AGENT);
+        // WebSocket libraries send an origin too. A page cannot change the user agent of a WebSocket.
+        let is_browser = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
+            || headers.contains_key(SEC_FETCH_SITE)
+            || (origin.is_some() && !super::wants_websocket(headers));
+        let is_local = || Scope::source().is_some_and(|source| source.to_canonical().is_loopback());
+        is_browser
+            || self
+                .loopback_guard
+                .as_ref()
+                .is_some_and(|auth| !auth.is_enabled() && is_local())
     }
 
     /// The CORS layer for a request to a route outside axum, if it needs one.
@@ -101,25 +127,28 @@ impl BrowserPolicy {
         is_own || origin.is_some_and(|origin| self.origins.lists(origin))
     }
 
-    /// Rejects a host name that an attacker could have pointed at this server.
-    pub fn check_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), HttpError> {
-        if Scope::forwarded().is_some_and(|client| client.is_known_host) {
-            return Ok(());
-        }
+    fn is_own_host(&self, uri: &Uri, headers: &HeaderMap) -> bool {
         // Every browser sends one.
         let Some(given) = authority(uri, headers) else {
-            return Ok(());
+            return true;
         };
         let parsed = Authority::try_from(given).ok();
-        let is_known = parsed.as_ref().map(Authority::host).is_some_and(|host| {
+        parsed.as_ref().map(Authority::host).is_some_and(|host| {
             let host = host.strip_suffix('.').unwrap_or(host);
             let mut names = self.hosts.iter().map(String::as_str).chain(["localhost"]);
             host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
                 || names.any(|name| name.eq_ignore_ascii_case(host))
-        });
-        if is_known {
+        })
+    }
+
+    /// Rejects a host name that an attacker could have pointed at this server.
+    pub fn check_host(&self, uri: &Uri, headers: &HeaderMap) -> Result<(), HttpError> {
+        if Scope::forwarded().is_some_and(|client| client.is_known_host)
+            || self.is_own_host(uri, headers)
+        {
             return Ok(());
         }
+        let given = authority(uri, headers).unwrap_or_default();
         let given = printable(&String::from_utf8_lossy(given), 256);
         Err(HttpError::misdirected(format!(
             "this server is not known as {given:?}; use its IP address, or add the name to 'quorate serve --host-whitelist'"

@@ -14,11 +14,8 @@ pub mod error;
 pub mod extract;
 pub mod routing;
 
-use std::sync::Arc;
-
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::middleware::map_request_with_state;
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, UPGRADE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue};
@@ -36,15 +33,8 @@ pub use self::routing::HttpApi;
 /// Largest body: an instance with all the metadata it may have, each character escaped.
 pub const LARGEST_BODY: usize = 64 << 10;
 
-/// Gives another API's routes the same CORS and security headers. Only pages have their `Host` checked, because programs
-/// reach such a port under names such as `consul`.
-pub fn for_browsers(router: Router, policy: &Arc<BrowserPolicy>) -> Router {
-    let check_host = async |State(policy): State<Arc<BrowserPolicy>>, request: Request| {
-        policy
-            .rebinding_rejection(&request)
-            .map_or(Ok(request), Err)
-    };
-    let router = router.layer(map_request_with_state(Arc::clone(policy), check_host));
+/// Gives another API's routes the same CORS and security headers.
+pub fn for_browsers(router: Router, policy: &BrowserPolicy) -> Router {
     policy
         .origins
         .allow(router.layer(MapResponseLayer::new(inert)))

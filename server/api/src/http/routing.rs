@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::middleware::map_request_with_state;
-use axum::response::IntoResponse;
 use axum::routing::MethodRouter;
 use axum::{Extension, Router};
 use tower::util::MapResponseLayer;
@@ -21,14 +20,8 @@ pub type Routes<S> = Vec<UtoipaMethodRouter<S>>;
 pub struct Group<S> {
     pub(super) tag: &'static str,
     pub(super) routes: Routes<S>,
-    host_check: HostCheck,
-}
-
-/// Which requests must be addressed to one of this server's names.
-enum HostCheck {
-    All,
-    Pages,
-    None,
+    /// Whether programs too must address one of this server's names, as browsers must everywhere.
+    checks_host: bool,
 }
 
 impl<S: Clone + Send + Sync + 'static> Group<S> {
@@ -37,22 +30,14 @@ impl<S: Clone + Send + Sync + 'static> Group<S> {
         Self {
             tag,
             routes,
-            host_check: HostCheck::All,
+            checks_host: true,
         }
     }
 
-    /// Routes that check the host name only in a request with an `Origin`, which a browser sends with every change.
-    pub fn with_host_check_for_pages(tag: &'static str, routes: Routes<S>) -> Self {
-        Self {
-            host_check: HostCheck::Pages,
-            ..Self::new(tag, routes)
-        }
-    }
-
-    /// Routes that programs and web pages already call under any host name.
+    /// Routes that programs call under any host name.
     pub fn without_host_check(tag: &'static str, routes: Routes<S>) -> Self {
         Self {
-            host_check: HostCheck::None,
+            checks_host: false,
             ..Self::new(tag, routes)
         }
     }
@@ -107,12 +92,9 @@ fn paths<S: Clone + Send + Sync + 'static>(
         for (_, documented, handlers) in group.routes {
             assert_eq!(documented.paths.len(), 1, "one routes! for each path");
             let policy = Arc::clone(policy);
-            let handlers = match group.host_check {
-                HostCheck::All => handlers.route_layer(map_request_with_state(policy, check_host)),
-                HostCheck::Pages => {
-                    handlers.route_layer(map_request_with_state(policy, check_host_of_page))
-                }
-                HostCheck::None => handlers,
+            let handlers = match group.checks_host {
+                true => handlers.route_layer(map_request_with_state(policy, check_host)),
+                false => handlers,
             };
             let handlers: MethodRouter = handlers.with_state(state.clone());
             all.extend(documented.paths.into_keys().zip([handlers]));
@@ -142,15 +124,6 @@ async fn check_host(
 ) -> Result<Request, HttpError> {
     policy.check_host(request.uri(), request.headers())?;
     Ok(request)
-}
-
-async fn check_host_of_page(
-    State(policy): State<Arc<BrowserPolicy>>,
-    request: Request,
-) -> Result<Request, impl IntoResponse> {
-    policy
-        .rebinding_rejection(&request)
-        .map_or(Ok(request), Err)
 }
 
 async fn wrong_method(request: Request) -> HttpError {

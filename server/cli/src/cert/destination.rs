@@ -1,6 +1,5 @@
 //! Where a credentials file goes. It is checked before a certificate is issued, and never replaces an unrelated file.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use quorate_server_base::authority::certificate::Fields;
@@ -10,8 +9,9 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::replacement::target_of;
 use rustix::fs::{Access, access};
 
-use super::super::output::{Format, Printer};
+use super::super::output::{Format, Printer, protect_stdout};
 use super::local;
+use crate::file_mode::FileMode;
 
 pub(super) enum Destination {
     Stdout,
@@ -51,17 +51,18 @@ impl Destination {
     }
 
     /// Returns whether stdout is still free for other output.
-    pub(super) fn write(&self, text: &str) -> Result<bool, Failure> {
+    pub(super) fn write(&self, text: &str, mode: FileMode) -> Result<bool, Failure> {
         match self {
-            Self::Stdout => Printer::new(Format::Table).raw(text.trim_end().as_bytes())?,
-            Self::File(path) => {
-                files::write(path, text.as_bytes(), PRIVATE).map_err(local)?;
-                warn(format_args!("wrote {}", path.display()));
-                if path.metadata().is_ok_and(|file| file.mode() & 0o004 != 0) {
-                    warn(format_args!(
-                        "every user can read the key in it; restrict it with 'chmod o-r'"
-                    ));
+            Self::Stdout => {
+                if mode.mode.is_none() {
+                    protect_stdout()?;
                 }
+                Printer::new(Format::Table).raw(text.trim_end().as_bytes())?;
+            }
+            Self::File(path) => {
+                files::write(path, text.as_bytes(), mode.mode.unwrap_or(PRIVATE)).map_err(local)?;
+                mode.apply(path)?;
+                warn(format_args!("wrote {}", path.display()));
             }
         }
         Ok(matches!(self, Self::File(_)))

@@ -82,9 +82,11 @@ pub struct IssueArguments {
     /// How long the certificate is valid
     #[arg(long, value_name = "DURATION", default_value = "365d", value_parser = seconds)]
     ttl: Duration,
-    /// File to write, with mode 0600 if it is new, or - for stdout. It replaces only a file of the same holder [default: NAME.pem]
+    /// File to write, or - for stdout. It replaces only a file of the same holder [default: NAME.pem]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    mode: crate::file_mode::FileMode,
 }
 
 #[derive(Args, Debug)]
@@ -153,7 +155,7 @@ async fn issue(connection: &Connection, arguments: IssueArguments) -> Result<(),
     let (server, _) = reach(connection).await?;
     let issued = answer(call(connection, server.issue_certificate(request)).await)?;
     let text = certificate::credentials(&key, &issued.certificate, &issued.trusted);
-    if destination.write(&text)? {
+    if destination.write(&text, arguments.mode)? {
         print(connection, issued.record.into_iter().collect())?;
     }
     Ok(())

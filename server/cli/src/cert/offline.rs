@@ -28,9 +28,11 @@ pub struct RootArguments {
     /// Key of --ca-cert-file
     #[arg(long, value_name = "FILE", requires = "ca_cert_file")]
     ca_key_file: Option<PathBuf>,
-    /// File to write, with mode 0600 if it is new, or - for stdout [default: root.pem, in the data directory if one is used]
+    /// File to write, or - for stdout [default: root.pem, in the data directory if one is used]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    mode: crate::file_mode::FileMode,
 }
 
 #[derive(Args, Debug)]
@@ -69,7 +71,9 @@ pub(super) fn root(arguments: RootArguments) -> Result<(), Failure> {
         .out
         .map_or(default, |out| Destination::check(out, ROOT))?;
     let text = authority.credentials(&Holder::root(), ROOT_LIFETIME, now());
-    destination.write(&text.map_err(local)?).map(drop)
+    destination
+        .write(&text.map_err(local)?, arguments.mode)
+        .map(drop)
 }
 
 pub(super) fn create_ca(arguments: &CreateCaArguments) -> Result<(), Failure> {

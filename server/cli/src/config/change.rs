@@ -31,6 +31,8 @@ pub struct Options {
     /// Exit with 8 unless the values are still those of this revision, such as a dry run's
     #[arg(long, value_name = "REVISION", value_parser = revision)]
     if_revision: Option<i64>,
+    #[command(flatten)]
+    consent: crate::consent::Consent,
 }
 
 struct Change<'a> {
@@ -68,6 +70,16 @@ pub(super) async fn apply(
     }
     check_size(&current.values, wanted)?;
     let changes = diff(&current.values, wanted);
+    let deletions = changes.iter().filter(|change| change.new.is_none()).count();
+    if deletions > 1 && !options.dry_run {
+        options
+            .consent
+            .confirm(&format!(
+                "Delete {deletions} keys under {:?}?",
+                current.prefix
+            ))
+            .await?;
+    }
     let mut revision = current.revision;
     if !changes.is_empty() {
         // A dry run sends it with a false comparison, to learn whether the server's limits and permissions allow it.

@@ -14,6 +14,7 @@ use super::caution::{self, Caution};
 use super::status::{self, Waiting};
 use super::{Name, send, version};
 use crate::admin::Signing;
+use crate::consent::Consent;
 use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
@@ -112,12 +113,14 @@ pub struct Release {
 pub struct Revert {
     #[command(flatten)]
     awaited: Awaited,
-    /// Version to restore [default: the one that was current before; after a rollback, a terminal asks first]
+    /// Version to restore [default: the one that was current before; after a rollback, that needs a confirmation]
     #[arg(long, value_name = "VERSION", value_parser = version)]
     to: Option<u64>,
     /// Skip the checks of the documents that inherit this one, and drop the schema if that version had none
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 #[derive(Args, Debug)]
@@ -191,6 +194,7 @@ impl From<Revert> for Request {
     fn from(given: Revert) -> Self {
         let mut request = given.awaited.to(ConfigAction::Revert);
         request.wire.if_current = request.wire.version;
+        request.caution.consent = given.consent;
         request.of(given.to).with(Force { force: given.force })
     }
 }
@@ -225,10 +229,17 @@ pub(super) fn act(
             ConfigAction::Delete | ConfigAction::Purge => {
                 let mut in_use = caution.survey(context, std::slice::from_ref(&key)).await?;
                 caution.permit(&in_use, false).await?;
+                if action == ConfigAction::Purge && in_use.is_empty() {
+                    let question = format!(
+                        "Delete {} with all its versions, for good?",
+                        full_name(&key)
+                    );
+                    caution.consent.confirm(&question).await?;
+                }
                 in_use.pop().map(|(_, warning)| warning)
             }
             ConfigAction::Revert if wire.version == 0 => {
-                caution::before_revert(context, &key, &mut wire).await?
+                caution::before_revert(context, &key, &mut wire, caution.consent).await?
             }
             _ => None,
         };

@@ -1,4 +1,4 @@
-//! The warnings before a deletion or a revert that may not be meant. A person is asked, and a script goes on.
+//! The warnings before a deletion or a revert that may not be meant. A person is asked, and a script needs `--yes`.
 
 use clap::Args;
 use futures::{StreamExt as _, stream};
@@ -10,20 +10,20 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
 
 use super::{print_warnings, read};
+use crate::Context;
 use crate::admin::query;
-use crate::{Context, consent};
+use crate::consent::Consent;
 
 /// Maximum number of documents whose listeners are fetched concurrently.
 const CONCURRENT_LOOKUPS: usize = 16;
 
 #[derive(Args, Debug, Default)]
 pub(super) struct Caution {
-    /// Change nothing and exit with 8 if a program still listens to a document that would be deleted, or to an heir
+    /// Exit with 8 if a program listens to a document that would be deleted, or to an heir, also on a terminal or in a dry run
     #[arg(long)]
     fail_if_in_use: bool,
-    /// On a terminal, do not ask before deleting a document that programs listen to
-    #[arg(long, short, hide_short_help = true)]
-    yes: bool,
+    #[command(flatten)]
+    pub(super) consent: Consent,
 }
 
 /// The documents that may still have listeners, each with its warning.
@@ -69,16 +69,9 @@ impl Caution {
                     full_name(key)
                 ),
             )),
-            Some(_) if !self.yes && !is_dry_run => ask().await,
+            Some(_) if !is_dry_run => self.consent.require().await,
             _ => Ok(()),
         }
-    }
-}
-
-async fn ask() -> Result<(), Failure> {
-    match consent::is_given().await {
-        true => Ok(()),
-        false => Err(Failure::new(Exit::Failed, "nothing was changed")),
     }
 }
 
@@ -87,6 +80,7 @@ pub(super) async fn before_revert(
     context: &Context,
     key: &ServiceKey,
     wire: &mut ChangeConfigRequest,
+    consent: Consent,
 ) -> Result<Option<String>, Failure> {
     let document = match read::source(context, key.clone(), 0).await {
         Err(failure) if failure.exit() == Exit::Unavailable => return Err(failure),
@@ -95,8 +89,8 @@ pub(super) async fn before_revert(
     };
     let warning = previous(&document).and_then(|wanted| revert_warning(&document, wanted));
     print_warnings(key, warning.as_slice());
-    if warning.is_some() && consent::is_typed() {
-        ask().await?;
+    if warning.is_some() && !consent.yes {
+        consent.require().await?;
         // The answer holds only for the versions that the warning names.
         if wire.if_current == 0 {
             wire.if_current = number(document.current.as_ref());

@@ -29,7 +29,7 @@ pub struct Push {
     /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files, and links to directories outside it, are left out with a warning
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// Also replace the versions that others have published since the directory was pulled
+    /// Also replace the versions that others have published since the directory was pulled or pushed
     #[arg(long)]
     overwrite: bool,
     /// Publish the other files although an edited one's document is in a release, and then exit with 8. It replaces no earlier push
@@ -105,7 +105,7 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         ..PublishConfigRequest::default()
     };
     let pulled = bases.as_ref().map(|bases| (bases, given.overwrite));
-    let verdict = Box::pin(given.drift.survey(
+    let (verdict, undoes) = Box::pin(given.drift.survey(
         context,
         &mut request,
         (pulled, &found.unfollowed),
@@ -120,6 +120,20 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
         None => given.caution.permit(&in_use, is_dry_run).await.err(),
         verdict => verdict,
     };
+    // The confirmation of a deletion has covered all warnings.
+    if verdict.is_none() && in_use.is_empty() && !is_dry_run {
+        let consent = given.caution.consent;
+        if undoes && !given.overwrite {
+            consent.require().await?;
+        } else if !pruned.is_empty() {
+            consent
+                .confirm(&format!(
+                    "Delete the documents without a file ({})?",
+                    pruned.len()
+                ))
+                .await?;
+        }
+    }
     // A dry run still shows its diffs.
     let verdict = match verdict {
         Some(failure) if !is_dry_run => return Err(failure),

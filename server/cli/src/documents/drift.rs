@@ -35,7 +35,8 @@ fn author(signature: Option<&Signature>) -> String {
 }
 
 impl Drift {
-    /// Warns of each drift, and adds the deletions to the request. Returns the failure that `--fail-on-drift` asks for.
+    /// Warns of each drift, and adds the deletions to the request. Returns the failure that `--fail-on-drift` asks for, and
+    /// whether the push would undo a change that no pulled version guards.
     /// `pulled` has a pulled directory's versions, and whether newer ones may be overwritten. Documents below the
     /// `unfollowed` links may have a file, so they are left alone.
     pub(super) async fn survey(
@@ -44,9 +45,11 @@ impl Drift {
         request: &mut PublishConfigRequest,
         (pulled, unfollowed): (Option<(&Bases, bool)>, &[String]),
         options: &Options,
-    ) -> Result<Option<Failure>, Failure> {
-        if !(self.prune || self.fail_on_drift || options.dry_run) {
-            return Ok(None);
+    ) -> Result<(Option<Failure>, bool), Failure> {
+        let is_thorough = self.prune || self.fail_on_drift || options.dry_run;
+        let is_unguarded = pulled.is_none() && !options.draft;
+        if !(is_thorough || is_unguarded) {
+            return Ok((None, false));
         }
         let listed = listing(context).await?;
         // The server then rejects a change that comes after this survey.
@@ -56,7 +59,7 @@ impl Drift {
             .iter()
             .find_map(|file| file.document.clone())
             .unwrap_or_default();
-        let mut drifted = 0;
+        let (mut drifted, mut undoes) = (0, false);
         for document in &listed.documents {
             let key = document.key.clone().unwrap_or_default();
             let is_unseen = unfollowed.iter().any(|link| key.name.starts_with(link));
@@ -81,7 +84,11 @@ impl Drift {
             let drift = match (file, newest) {
                 (None, None) => None,
                 (None, Some(_)) if !self.prune => {
-                    Some("has no file; --prune deletes it".to_owned())
+                    if is_thorough {
+                        warn(format!("{name}: has no file; --prune deletes it"));
+                        drifted += 1;
+                    }
+                    None
                 }
                 (None, Some(_)) => {
                     if pulled.is_some_and(|(_, overwrite)| !overwrite) && edit.is_some() {
@@ -114,7 +121,7 @@ impl Drift {
             };
             if let Some(drift) = drift {
                 warn(format!("{name}: {drift}"));
-                drifted += 1;
+                (drifted, undoes) = (drifted + 1, is_unguarded);
             }
         }
         for file in request.documents.iter_mut().filter(|_| pins) {
@@ -123,6 +130,8 @@ impl Drift {
         let why = format!(
             "nothing was changed, because of drift in {drifted} of the documents; bring those changes into the directory, or push without --fail-on-drift"
         );
-        Ok((self.fail_on_drift && drifted > 0).then(|| Failure::new(Exit::NotAcquired, why)))
+        let failure =
+            (self.fail_on_drift && drifted > 0).then(|| Failure::new(Exit::NotAcquired, why));
+        Ok((failure, undoes))
     }
 }

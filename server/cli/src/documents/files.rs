@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use quorate_documents::MAX_CONTENT_BYTES;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
+use quorate_server_base::replacement::close_to_others;
 
 use crate::input_file::file_name;
 
@@ -123,7 +124,8 @@ pub(super) fn below(directory: &Path) -> Result<Tree, Failure> {
     Ok(tree)
 }
 
-/// Replaces a file in one step. It keeps its mode and, if possible, its owner. A new one with secrets is private.
+/// Replaces a file in one step. It keeps its mode and, if possible, its owner. With secrets, a new one is private, and
+/// other users lose their rights on an existing one.
 pub(super) fn replace(path: &Path, content: &[u8], has_secrets: bool) -> Result<(), Failure> {
     replace_like(path, content, has_secrets, None)
 }
@@ -153,6 +155,9 @@ pub(super) fn replace_like(
             drop(fchown(new.as_file(), Some(old.uid()), Some(old.gid())));
             new.as_file().set_permissions(old.permissions())?;
         }
+        if has_secrets {
+            close_to_others(new.as_file())?;
+        }
         new.write_all(content)?;
         new.as_file().sync_all()?;
         new.persist(path).map(drop).map_err(|error| error.error)
@@ -164,6 +169,9 @@ pub(super) fn replace_like(
         | ErrorKind::ReadOnlyFilesystem
         | ErrorKind::PermissionDenied => {
             let mut file = File::options().write(true).open(path).map_err(|_| error)?;
+            if has_secrets {
+                close_to_others(&file)?;
+            }
             file.write_all(content)?;
             file.set_len(content.len() as u64)?;
             file.sync_all()
@@ -173,6 +181,7 @@ pub(super) fn replace_like(
     write().or_else(in_place).map_err(|error| {
         let why = match error.kind() {
             ErrorKind::NotFound => "its directory does not exist".to_owned(),
+            ErrorKind::Other => error.to_string(),
             kind => kind.to_string(),
         };
         Failure::new(

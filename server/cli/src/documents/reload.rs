@@ -12,6 +12,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use tokio::time::{sleep, timeout};
 
 use super::files;
+use crate::file_mode::FileMode;
 
 /// Pause between the attempts before a version is rejected.
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
@@ -22,6 +23,7 @@ pub(super) type Verdict = Result<(), String>;
 
 pub(super) struct Reloader<'a> {
     file: &'a Path,
+    mode: FileMode,
     command: &'a [OsString],
     timeout: Duration,
     /// The content that this process last wrote, with the file's mode and owner.
@@ -31,9 +33,15 @@ pub(super) struct Reloader<'a> {
 }
 
 impl<'a> Reloader<'a> {
-    pub(super) fn new(file: &'a Path, command: &'a [OsString], timeout: Duration) -> Self {
+    pub(super) fn new(
+        file: &'a Path,
+        mode: FileMode,
+        command: &'a [OsString],
+        timeout: Duration,
+    ) -> Self {
         Self {
             file,
+            mode,
             command,
             timeout,
             written: None,
@@ -48,7 +56,7 @@ impl<'a> Reloader<'a> {
     /// Writes a deleted file again. The service may have failed to start without it.
     pub(super) async fn restore(&mut self) -> Result<(), Failure> {
         if let Some((content, _)) = self.written.clone() {
-            self.write(&content, true)?;
+            self.write(&content, false)?;
             warn(format!(
                 "{} was deleted, and is restored",
                 self.file.display()
@@ -73,22 +81,12 @@ impl<'a> Reloader<'a> {
         let (mut attempt, mut recoveries) = (1, 0);
         loop {
             self.write(&update.data, update.has_secrets)?;
-            let is_public = self
-                .written
-                .as_ref()
-                .is_some_and(|(_, file)| file.permissions().mode() & 0o004 != 0);
-            if update.has_secrets && is_public && attempt == 1 {
-                warn(format!(
-                    "{} has secrets, and every user can read it; restrict it with chmod",
-                    self.file.display()
-                ));
-            }
             let verdict = self.run().await;
             match &former {
                 _ if self.is_running => return verdict,
                 Some(former) if **former == *update.data => {}
                 Some(former) => {
-                    self.write(former, true)?;
+                    self.write(former, false)?;
                     recoveries += u32::from(self.run().await?.is_ok());
                 }
                 None => {
@@ -105,14 +103,21 @@ impl<'a> Reloader<'a> {
     }
 
     fn write(&mut self, content: &[u8], has_secrets: bool) -> Result<(), Failure> {
-        if !std::fs::read(self.file).is_ok_and(|found| found == content) {
+        let is_private = has_secrets && self.mode.mode.is_none_or(|mode| mode & 0o007 == 0);
+        let is_exposed = is_private
+            && self
+                .file
+                .metadata()
+                .is_ok_and(|file| file.permissions().mode() & 0o007 != 0);
+        if is_exposed || !std::fs::read(self.file).is_ok_and(|found| found == content) {
             files::replace_like(
                 self.file,
                 content,
-                has_secrets,
+                is_private,
                 self.written.as_ref().map(|(_, file)| file),
             )?;
         }
+        self.mode.apply(self.file)?;
         self.written = self
             .file
             .metadata()

@@ -38,6 +38,8 @@ pub struct Watch {
     /// Gets the document with its inherited values and its secrets. It is replaced in one step, or in place if it is a mount
     file: PathBuf,
     #[command(flatten)]
+    mode: crate::file_mode::FileMode,
+    #[command(flatten)]
     profiles: Profiles,
     /// Exit after the first version, as in an init container
     #[arg(long)]
@@ -93,7 +95,12 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
     let mut watcher = Watcher {
         context,
         request,
-        reloader: Reloader::new(&given.file, &given.command, given.command_timeout),
+        reloader: Reloader::new(
+            &given.file,
+            given.mode,
+            &given.command,
+            given.command_timeout,
+        ),
         latest: None,
         retry: None,
         catalog: (0, 0),

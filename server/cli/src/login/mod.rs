@@ -31,6 +31,7 @@ Examples:
   quorate login --no-browser
       On a remote host, after connecting with 'ssh -L 8379:127.0.0.1:8379'";
 
+const FINISH: &str = "login/sso/finish";
 /// How long the person may take at the provider.
 const BROWSER_TIMEOUT: Duration = Duration::from_secs(600);
 /// Added to the request timeout, since the server waits for the provider.
@@ -71,7 +72,13 @@ pub(super) async fn log_in(
 ) -> Ending {
     let callback = Callback::listen(arguments.callback_port).await?;
     let redirect_uri = callback.uri(&arguments.callback_host.to_lowercase());
-    let begun: Begun = post(&connection, "begin", json!({"redirect_uri": redirect_uri})).await?;
+    let begun: Begun = post(
+        &connection,
+        "login/sso/begin",
+        None,
+        json!({"redirect_uri": redirect_uri}),
+    )
+    .await?;
     // A browser is not given a file or another program's scheme.
     let url = confidential_url(&begun.url)
         .map_err(|why| failed(format!("the provider's address is invalid: {why}")))?;
@@ -93,7 +100,7 @@ pub(super) async fn log_in(
         user,
         token,
         ttl_ms,
-    } = post(&connection, "finish", grant).await?;
+    } = post(&connection, FINISH, None, grant).await?;
     saved::save(&connection, token, ttl_ms)?;
     if connection.security.names_a_user() {
         warn("other commands ignore this login while a user or QUORATE_TOKEN is set");
@@ -106,7 +113,16 @@ pub(super) async fn log_in(
     Ok(0.into())
 }
 
-pub(super) fn log_out(connection: &Connection) -> Ending {
+pub(super) async fn log_out(connection: &Connection) -> Ending {
+    if let Some(token) = saved::token(connection) {
+        let ended = post::<Value>(connection, "logout", Some(&token), json!({})).await;
+        ended.map_err(|failure| {
+            Failure::new(
+                failure.exit(),
+                format!("you are still logged in: {failure}"),
+            )
+        })?;
+    }
     let removed = saved::remove(connection)?;
     let sentence = if removed {
         "Logged out"
@@ -117,10 +133,11 @@ pub(super) fn log_out(connection: &Connection) -> Ending {
     Ok(0.into())
 }
 
-/// Sends a step of the login to the first server that is available.
+/// Sends a request to the first server that is available.
 async fn post<T: DeserializeOwned>(
     connection: &Connection,
-    step: &str,
+    route: &str,
+    token: Option<&str>,
     body: Value,
 ) -> Result<T, Failure> {
     let mut failure = no_server("no endpoint given");
@@ -128,7 +145,7 @@ async fn post<T: DeserializeOwned>(
         Connector::new(&connection.security.tls()).map_err(|error| no_server(error.message()))?;
     let client = Client::new(tls, Route::Direct);
     for origin in saved::origins(connection) {
-        let url = Url::parse(&format!("{origin}/v1/login/sso/{step}"));
+        let url = Url::parse(&format!("{origin}/v1/{route}"));
         let url = url.map_err(|_| {
             Failure::new(
                 Exit::Usage,
@@ -136,9 +153,12 @@ async fn post<T: DeserializeOwned>(
             )
         })?;
         let timeout = connection.request_timeout.saturating_add(PROVIDER_TIMEOUT);
-        let request = Request::new(Method::POST, &url)
+        let mut request = Request::new(Method::POST, &url)
             .json(&body)
             .timeout(timeout);
+        if let Some(token) = token {
+            request = request.header("authorization", &format!("Bearer {token}"));
+        }
         let (status, response) = match client.send(&request).await {
             Ok(response) => (response.status, response.json()),
             Err(why) => {
@@ -150,7 +170,8 @@ async fn post<T: DeserializeOwned>(
             Some(message) => message.to_owned(),
             None => format!("unexpected response with HTTP status {status}"),
         };
-        let why = format!("cannot log in at {origin}: {why}");
+        let direction = if token.is_some() { "out" } else { "in" };
+        let why = format!("cannot log {direction} at {origin}: {why}");
         if status.is_success() {
             return serde_json::from_value(response).map_err(|_| failed(why));
         }
@@ -159,7 +180,7 @@ async fn post<T: DeserializeOwned>(
         }
         failure = Failure::new(Exit::Unavailable, why);
         // The member has spent the code, so another one could only report that.
-        if step == "finish" {
+        if route == FINISH {
             break;
         }
     }

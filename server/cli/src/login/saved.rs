@@ -49,20 +49,30 @@ impl Tls {
     }
 }
 
+/// The login that was saved for all these endpoints, with these TLS options.
+fn find(connection: &Connection) -> Option<Saved> {
+    let mut logins = paths(connection).into_iter().map(|path| read(&path));
+    let saved = logins.next()??;
+    let fits = logins.all(|other| other.as_ref() == Some(&saved))
+        && saved.tls == Tls::of(connection.security.tls());
+    fits.then_some(saved)
+}
+
+/// The saved token, unless it has expired.
+pub(super) fn token(connection: &Connection) -> Option<String> {
+    find(connection)
+        .filter(|saved| saved.expires_at_ms > now_ms())
+        .map(|saved| saved.token)
+}
+
 /// Adds the saved token, unless the command has a user of its own.
 pub(crate) fn apply(connection: &Connection, builder: Builder) -> Builder {
     if connection.security.names_a_user() {
         return builder;
     }
-    let mut logins = paths(connection).into_iter().map(|path| read(&path));
-    let Some(Some(saved)) = logins.next() else {
+    let Some(saved) = find(connection) else {
         return builder;
     };
-    if !logins.all(|other| other.as_ref() == Some(&saved))
-        || saved.tls != Tls::of(connection.security.tls())
-    {
-        return builder;
-    }
     if saved.expires_at_ms <= now_ms() {
         warn("the saved login has expired; run 'quorate login' or 'quorate logout'");
         builder

@@ -56,6 +56,8 @@ pub struct OnceArguments {
     /// TTL of the run's lease: how long it takes until another host takes over if this process dies
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -108,7 +110,15 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
         ("QUORATE_ONCE_TIME", shown),
         ("QUORATE_ONCE_TOKEN", run.token().to_string()),
     ];
-    let code = held::run_guarded(&what, &mut signals, line, &variables, &run, *ttl).await?;
+    let code = held::run_guarded(
+        &what,
+        &mut signals,
+        line,
+        &variables,
+        &run,
+        (*ttl, arguments.background),
+    )
+    .await?;
     if code != ExitCode::SUCCESS {
         held::release(&what, run.into_guard()).await;
     } else if interruptions.next().now_or_never().is_some() {

@@ -87,7 +87,12 @@ pub enum PartitionsCommand {
         timeout: Duration,
     },
     /// Delete a group that has no workers, with its checkpoints
-    Delete(Group),
+    Delete {
+        #[command(flatten)]
+        group: Group,
+        #[command(flatten)]
+        consent: crate::consent::Consent,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -190,7 +195,13 @@ pub(super) async fn run(context: &Context, arguments: Required<PartitionsCommand
             progress::during(|| "waiting for an owner".to_owned(), resume).await?;
             report(named.group, "resumed")?;
         }
-        PartitionsCommand::Delete(group) => {
+        PartitionsCommand::Delete { group, consent } => {
+            consent
+                .confirm(&format!(
+                    "Delete group {:?} with its checkpoints?",
+                    group.name
+                ))
+                .await?;
             context.call(Box::pin(group.open(context).delete())).await?;
             report(group, "deleted")?;
         }

@@ -203,6 +203,7 @@ async fn work(
     let hurry = Box::pin(hurry.cancelled_owned());
     let lease = Lease {
         ttl: arguments.ttl,
+        background: command::Background::default(),
         remaining: &|| partition.remaining(),
         lost: select(Box::pin(partition.lost()), hurry).map(drop).boxed(),
     };

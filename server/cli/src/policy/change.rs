@@ -6,6 +6,7 @@ use clap::Args;
 use quorate::ErrorCode;
 use quorate_policy::Change;
 use quorate_proto::v1::{self, PolicyChangeKind as Kind};
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::policy_json;
 use quorate_server_base::readable::duration;
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 use super::status::{self, Waiting};
 use super::{file_name, name, print, print_problems, read, read_file, revision, scope};
 use crate::admin::{Signing, answer, reach_channel};
+use crate::consent::Consent;
 use crate::output::{Format, Printer};
 use crate::{Connection, Ending};
 
@@ -34,6 +36,8 @@ pub struct Options {
     /// Make a new revision even if nothing has changed, and drop a rollout's split
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     waiting: Waiting,
     #[command(flatten)]
@@ -67,6 +71,7 @@ impl Options {
         };
         let report = Report {
             is_dry_run: self.dry_run,
+            consent: self.consent,
             fails_on_warning: self.fail_on_warning,
             waiting: self.waiting,
         };
@@ -74,17 +79,23 @@ impl Options {
     }
 }
 
-/// The options for reporting a change and waiting for it.
+/// The options for confirming a change, reporting it and waiting for it.
 struct Report {
     is_dry_run: bool,
+    consent: Consent,
     fails_on_warning: bool,
     waiting: Waiting,
 }
 
 pub(super) async fn apply(connection: &Connection, file: &Path, options: Options) -> Ending {
-    let (options, report) = options.split();
-    let outcome = send_file(connection, file, options).await?;
-    report.show(connection, &outcome).await
+    let request = application(connection, file)?;
+    let send = |client: Admin, options| {
+        client.apply_policy(v1::ApplyPolicyRequest {
+            options,
+            ..request.clone()
+        })
+    };
+    change(connection, &file_name(file), options, send).await
 }
 
 pub(super) async fn delete(
@@ -92,13 +103,11 @@ pub(super) async fn delete(
     service: v1::ServiceKey,
     options: Options,
 ) -> Ending {
-    let ((options, report), service) = (options.split(), Some(service));
-    let subject = name(service.as_ref());
-    let client = reach_channel(connection).await?;
-    let sent = client.delete_policy(v1::DeletePolicyRequest { service, options });
-    report
-        .show(connection, &outcome(connection, &subject, sent).await?)
-        .await
+    let send = |client: Admin, options| {
+        let service = Some(service.clone());
+        client.delete_policy(v1::DeletePolicyRequest { service, options })
+    };
+    change(connection, &name(Some(&service)), options, send).await
 }
 
 pub(super) async fn rollback(
@@ -106,46 +115,60 @@ pub(super) async fn rollback(
     service: v1::ServiceKey,
     to_revision: u64,
     fail_if_empty: bool,
-    options: Options,
+    mut options: Options,
 ) -> Ending {
-    let ((options, report), service) = (options.split(), Some(service));
-    let subject = name(service.as_ref());
-    let client = reach_channel(connection).await?;
-    let request = v1::RollbackPolicyRequest {
-        service,
-        to_revision,
-        options,
-        fail_if_empty,
+    // The server then checks by itself.
+    options.consent.yes |= fail_if_empty;
+    let send = |client: Admin, options| {
+        client.rollback_policy(v1::RollbackPolicyRequest {
+            service: Some(service.clone()),
+            to_revision,
+            options,
+            fail_if_empty,
+        })
     };
-    if !report.is_dry_run && !fail_if_empty {
-        let mut dry_run = request.clone();
-        dry_run.options.get_or_insert_default().dry_run = true;
-        // The rollback reports its own errors, and must not depend on an estimate.
-        let planned =
-            tokio::time::timeout(connection.request_timeout, client.rollback_policy(dry_run)).await;
-        confirm_empty_routes(&planned.ok().and_then(Result::ok).unwrap_or_default()).await?;
-    }
-    let sent = client.rollback_policy(request);
-    report
-        .show(connection, &outcome(connection, &subject, sent).await?)
-        .await
+    change(connection, &name(Some(&service)), options, send).await
 }
 
-async fn confirm_empty_routes(planned: &v1::PolicyChanges) -> Result<(), Failure> {
-    let mut is_harmless = true;
-    for preview in &planned.previews {
-        for route in &preview.emptied_routes {
-            is_harmless = false;
-            warn(format!(
-                "route {route} of {} has traffic and would be empty",
-                name(preview.service.as_ref())
-            ));
+/// Makes a change. If a dry run shows that a route with traffic would be empty, that needs consent.
+async fn change<Sent: Future<Output = Result<v1::PolicyChanges, ServiceError>>>(
+    connection: &Connection,
+    subject: &str,
+    options: Options,
+    send: impl Fn(Admin, Option<v1::PolicyChangeOptions>) -> Sent,
+) -> Ending {
+    let (options, report) = options.split();
+    let client = reach_channel(connection).await?;
+    if !report.is_dry_run && !report.consent.yes {
+        let dry_run = options.clone().map(|options| v1::PolicyChangeOptions {
+            dry_run: true,
+            ..options
+        });
+        // The change reports its own errors, and must not depend on an estimate.
+        let planned =
+            tokio::time::timeout(connection.request_timeout, send(client.clone(), dry_run)).await;
+        let previews = planned
+            .ok()
+            .and_then(Result::ok)
+            .unwrap_or_default()
+            .previews;
+        for preview in &previews {
+            for route in &preview.emptied_routes {
+                warn(format!(
+                    "route {route} of {} has traffic and would be empty",
+                    name(preview.service.as_ref())
+                ));
+            }
+        }
+        if previews
+            .iter()
+            .any(|preview| !preview.emptied_routes.is_empty())
+        {
+            report.consent.require().await?;
         }
     }
-    match is_harmless || crate::consent::is_given().await {
-        true => Ok(()),
-        false => Err(Failure::new(Exit::Failed, "nothing was changed")),
-    }
+    let outcome = outcome(connection, subject, send(client, options)).await?;
+    report.show(connection, &outcome).await
 }
 
 pub(super) async fn diff(connection: &Connection, arguments: DiffArguments) -> Ending {
@@ -159,7 +182,12 @@ pub(super) async fn diff(connection: &Connection, arguments: DiffArguments) -> E
             dry_run: true,
             ..Default::default()
         };
-        send_file(connection, path, Some(options)).await?
+        let request = v1::ApplyPolicyRequest {
+            options: Some(options),
+            ..application(connection, path)?
+        };
+        let client = reach_channel(connection).await?;
+        outcome(connection, &file_name(path), client.apply_policy(request)).await?
     } else {
         v1::PolicyChanges {
             changes: vec![compare_revisions(connection, &arguments).await?],
@@ -219,19 +247,13 @@ async fn compare_revisions(
     })
 }
 
-async fn send_file(
-    connection: &Connection,
-    file: &Path,
-    options: Option<v1::PolicyChangeOptions>,
-) -> Result<v1::PolicyChanges, Failure> {
-    let request = v1::ApplyPolicyRequest {
+fn application(connection: &Connection, file: &Path) -> Result<v1::ApplyPolicyRequest, Failure> {
+    Ok(v1::ApplyPolicyRequest {
         text: read_file(file)?,
         namespace: connection.namespace.clone(),
-        options,
+        options: None,
         service: None,
-    };
-    let client = reach_channel(connection).await?;
-    outcome(connection, &file_name(file), client.apply_policy(request)).await
+    })
 }
 
 /// Awaits a change. It is sent only once: a repeated rollback would undo the first.

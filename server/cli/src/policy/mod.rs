@@ -72,7 +72,7 @@ pub enum PolicyCommand {
         /// Revision to restore [default: the newest one with other settings]
         #[arg(long, value_name = "REVISION", value_parser = revision)]
         to: Option<u64>,
-        /// Fail, and change nothing, if a route that has traffic would be empty
+        /// Fail instead of asking if a route that has traffic would be empty
         #[arg(long)]
         fail_if_empty: bool,
         #[command(flatten)]

@@ -22,7 +22,7 @@ Examples:
   ls *.png | quorate queue put thumbnails --lines
   quorate queue run thumbnails -- ./resize.sh
       Run resize.sh for each item, with the item on its stdin
-  quorate queue run thumbnails --concurrency 4 --backoff -- ./resize.sh
+  quorate queue run thumbnails --concurrency 4 -- ./resize.sh
       Work on four items at once, and retry a failed one later while the others go on
   quorate queue put reminders alice --delay 2h
   quorate queue put deploys web --opens-on-release
@@ -62,6 +62,8 @@ pub enum QueueCommand {
         /// Delete only the dead letters
         #[arg(long)]
         dead_letters: bool,
+        #[command(flatten)]
+        consent: crate::consent::Consent,
     },
     /// Allow new settings for a queue; its items stay, and a closed queue stays closed
     Reset(Name),
@@ -165,7 +167,19 @@ pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) ->
             let requeued = progress::during(|| "requeueing".to_owned(), requeue).await?;
             report_count(context, requeued, "requeued")?;
         }
-        QueueCommand::Purge { name, dead_letters } => {
+        QueueCommand::Purge {
+            name,
+            dead_letters,
+            consent,
+        } => {
+            let items = if dead_letters {
+                "dead letters"
+            } else {
+                "items"
+            };
+            consent
+                .confirm(&format!("Delete the {items} of queue {:?}?", name.queue))
+                .await?;
             let queue = name.open(context);
             let deleted = if dead_letters {
                 context.call(queue.purge_dead_letters()).await?

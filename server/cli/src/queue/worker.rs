@@ -1,6 +1,5 @@
 //! `quorate queue run`: a worker that runs a command for each item.
 
-use std::mem::take;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -24,9 +23,8 @@ QUORATE_ITEM_NAME, QUORATE_ITEM_PRIORITY and QUORATE_ITEM_DELIVERIES. Exit code 
 returns it to the queue, or sets it aside after its last delivery, with the exit code as its last error. If the \
 claim is lost, the command is terminated as under 'quorate lock'.
 
-A failed item returns to the front of the queue, and the worker starts no command for --retry-delay. With --backoff, \
-the worker goes on, and the item returns after --retry-delay. That delay doubles with each delivery, and a random part \
-of up to half is taken off.
+A failed item returns after --retry-delay, while the worker goes on. That delay doubles with each delivery, and a \
+random part of up to half is taken off. With --retry-delay 0, the item returns to the front of the queue at once.
 
 The worker ends after --count deliveries, when no command runs and no item comes within --timeout, even if some are \
 delayed, or on a signal, which it passes to the commands. A delivery that a signal interrupts counts like any other. \
@@ -43,15 +41,14 @@ pub struct RunArguments {
     /// Maximum number of commands that run at once, up to 1024
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = input::count::<u32>)]
     concurrency: u32,
-    /// Pause after a failed delivery; with --backoff, the item's first delay
+    /// A failed item's first delay; 0 keeps the order of the queue
     #[arg(long, value_name = "DURATION", default_value = "1", value_parser = seconds_or_zero)]
     retry_delay: Duration,
-    /// Delay a failed item, longer each time, instead of pausing the worker
-    #[arg(long)]
-    backoff: bool,
-    /// Longest delay of a failed item under --backoff
-    #[arg(long, value_name = "DURATION", default_value = "5m", requires = "backoff", value_parser = seconds_or_zero)]
+    /// Longest delay of a failed item
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = seconds_or_zero)]
     max_retry_delay: Duration,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -59,35 +56,25 @@ pub struct RunArguments {
 
 pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
     let timeout = arguments.consumer.timeout;
-    // Either the failed item waits, or the whole worker.
-    let (item_delay, worker_pause) = match arguments.backoff {
-        true => (arguments.retry_delay, Duration::ZERO),
-        false => (Duration::ZERO, arguments.retry_delay),
-    };
     let queue = (arguments.consumer.open(context))
         .concurrency(arguments.concurrency)
-        .retry_delay(item_delay)
+        .retry_delay(arguments.retry_delay)
         .max_retry_delay(arguments.max_retry_delay)
         .idle_timeout(timeout);
     let runner: &Runner<UndeliveredClaim> = &queue.runner().map_err(|error| failure(&error))?;
-    let claim_after = |pause: Duration, is_alone: bool| async move {
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
-        }
-        (runner.try_next().await, is_alone)
-    };
+    let claim = |is_alone: bool| async move { (runner.try_next().await, is_alone) };
     // Each command has a listener of its own, so this one also sees the signals that are passed on.
     let mut stop = Signals::catch()?;
     stop.catch_fatal()?;
-    // One claim at a time is in flight, so that a pause holds for all commands and --count is exact.
+    // One claim at a time is in flight, so that --count is exact.
     let (mut claiming, mut running) = (None, FuturesUnordered::new());
     let (mut left, mut ending) = (arguments.count.unwrap_or(u64::MAX), Ok(0));
-    let (mut pause, mut is_empty) = (Duration::ZERO, false);
+    let mut is_empty = false;
     loop {
         if left == 0 || ending.is_err() {
             claiming = None;
         } else if claiming.is_none() && !is_empty && running.len() < runner.lanes() {
-            claiming = Some(Box::pin(claim_after(take(&mut pause), running.is_empty())));
+            claiming = Some(Box::pin(claim(running.is_empty())));
         }
         if claiming.is_none() && running.is_empty() {
             return ending.map(ExitCode::from);
@@ -99,9 +86,6 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
                 is_empty = false;
                 if delivered != Ok(0) {
                     ending = ending.and(delivered);
-                    if !worker_pause.is_zero() {
-                        (claiming, pause) = (None, worker_pause);
-                    }
                 }
             }
             Some((claim, is_alone)) = OptionFuture::from(claiming.as_mut()) => {
@@ -141,6 +125,7 @@ async fn deliver(
     ];
     let lease = Some(Lease {
         ttl: arguments.consumer.ttl,
+        background: arguments.background,
         remaining: &|| guard.remaining(),
         lost: Box::pin(guard.lost()),
     });

@@ -53,6 +53,8 @@ pub struct RunArguments {
     /// TTL of a run's lease: how long it takes until another replica takes over if this process dies
     #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
     ttl: Duration,
+    #[command(flatten)]
+    background: crate::command::Background,
     /// Command to run, with its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -152,6 +154,7 @@ async fn execute(
     ];
     let lease = Some(Lease {
         ttl: arguments.ttl,
+        background: arguments.background,
         remaining: &|| guard.remaining(),
         lost: Box::pin(guard.lost()),
     });

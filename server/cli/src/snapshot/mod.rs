@@ -29,12 +29,11 @@ use super::{Connection, Ending, Required};
 pub(super) const EXAMPLES: &str = "\
 Examples:
   quorate snapshot save backup.db
-      Save a snapshot from the first reachable server
+      Save a snapshot from the first server that has a quorum
   quorate snapshot save for-etcd.db --format etcd
       Save a snapshot that etcd 3.5 to 3.7 can restore, too
   quorate snapshot status backup.db
-  quorate snapshot restore backup.db --data-dir /var/lib/quorate \\
-      --bump-revision 1000000000 --mark-compacted
+  quorate snapshot restore backup.db --data-dir /var/lib/quorate
       Create the data directory of a new single-member cluster
   quorate snapshot restore backup.db --data-dir a --name a \\
       --initial-cluster a=10.0.0.1:2380,b=10.0.0.2:2380,c=10.0.0.3:2380
@@ -78,6 +77,9 @@ pub struct SaveArguments {
     /// Comma-separated public keys from age-keygen, to which the file is encrypted. It is verified in TMPDIR first
     #[arg(long, value_name = "KEY")]
     encrypt_to: Vec<String>,
+    /// Save the state of the first server that responds, also without a quorum. It may lack acknowledged writes
+    #[arg(long)]
+    stale: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -127,9 +129,10 @@ pub(super) async fn run(arguments: Required<SnapshotCommand>) -> Ending {
             file,
             format,
             encrypt_to,
+            stale,
             connection,
         }) => {
-            let saving = save::save(&connection, &file, format, &encrypt_to);
+            let saving = save::save(&connection, &file, format, &encrypt_to, stale);
             (connection.output, cancellation.run(saving).await)
         }
         SnapshotCommand::Status(arguments) => {

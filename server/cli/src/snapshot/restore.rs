@@ -12,6 +12,7 @@ use quorate_server_config::{Config, InitialMember, PeerUrl, ServeArguments};
 use quorate_server_data_dir as data_dir;
 use quorate_server_data_dir::{Identity, InitialCluster};
 use quorate_store::Store;
+use quorate_store::kinds::RECOVERED;
 use quorate_store::snapshot::{
     RevisionBump, SnapshotError, SnapshotSummary, restore_edited_snapshot,
 };
@@ -76,8 +77,8 @@ pub struct RestoreArguments {
         requires = "initial_cluster"
     )]
     advertise_peer: Option<Vec<PeerUrl>>,
-    /// Add N to the snapshot's revision, so that revisions and fencing tokens stay above those that the old cluster
-    /// issued after the snapshot. Must be the same on every member
+    /// Add exactly N to the snapshot's revision; 0 makes an exact copy, which issues fencing tokens again. Must be the same
+    /// on every member [default: the first leader raises the revision to the time in microseconds, and compacts there]
     #[arg(long, value_name = "N", value_parser = parse_bump, allow_negative_numbers = true)]
     bump_revision: Option<i64>,
     /// Compact the history up to the bumped revision, so that watches of the old cluster fail and their clients read
@@ -217,6 +218,11 @@ impl RestoreArguments {
         }
     }
 
+    /// Whether the new cluster replaces its original, and chooses its revision itself.
+    fn jumps(&self) -> bool {
+        self.bump_revision.is_none() && !self.standby && !self.staging.staging
+    }
+
     /// Verifies the snapshot, which the ids derive from. `index` is the log entry at which a replay has stopped.
     async fn identity(&self, file: &Path, index: Option<u64>) -> Result<Identity, Failure> {
         let summary = work::verify(file, self.hash.check()).await?;
@@ -245,11 +251,16 @@ impl RestoreArguments {
     ) -> Result<(Identity, SnapshotSummary), Failure> {
         let (check, bump, is_standby) = (self.hash.check(), self.bump(), self.standby);
         let (file, store) = (file.to_owned(), store.to_owned());
-        let (flags, is_alone) = (self.staging.clone(), self.is_alone());
+        let (flags, is_alone, jumps) = (self.staging.clone(), self.is_alone(), self.jumps());
         let restored = work::blocking("restoring", move |report| {
             let (mut staged, mut mark) = (None, None);
             let mut edit = |documents: &mut Vec<Document>| {
                 staged = flags.staging.then(|| flags.apply(documents, is_alone));
+                documents.retain(|document| document.name != RECOVERED);
+                documents.extend(jumps.then(|| Document {
+                    name: RECOVERED.to_owned(),
+                    content: Vec::new(),
+                }));
                 // The snapshot of a staging copy has it already.
                 mark = documents.iter().find(|one| one.name == MARK).cloned();
             };
@@ -290,6 +301,9 @@ impl RestoreArguments {
         // Members that were restored to different states must not form one cluster.
         if bump != RevisionBump::default() {
             token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);
+        }
+        if self.jumps() {
+            token += " recovered";
         }
         if self.standby {
             token += " standby";

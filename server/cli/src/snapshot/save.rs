@@ -20,24 +20,40 @@ use quorate_store::snapshot::{
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
-use super::super::reach::first;
+use super::super::reach::{Unanswered, exact_members, try_each};
 use super::super::{Connection, progress};
 use super::{FileFormat, encryption, failure, io_failure, work};
 
 /// How long the next piece may take, once there was a first one.
 const STALLED: Duration = Duration::from_secs(60);
 
-/// Saves the state of the first server that answers; the file is there whole, and checked, or not
-/// at all.
+/// Saves the state of the first server that is current, or with `is_stale` of the first that responds. The file is there
+/// whole, and checked, or not at all.
 pub(super) async fn save(
     connection: &Connection,
     file: &Path,
     format: FileFormat,
     encrypt_to: &[String],
+    is_stale: bool,
 ) -> Result<SnapshotSummary, Failure> {
     let recipients = Recipients::parse(encrypt_to)
         .map_err(|why| Failure::new(Exit::Usage, format!("invalid --encrypt-to: {why}")))?;
-    let pieces = first(connection, connection.request_timeout, begin).await?;
+    let pieces = try_each(connection, connection.request_timeout, |server| {
+        begin(server, is_stale)
+    })
+    .await;
+    let pieces = pieces.map_err(
+        |Unanswered {
+             failure,
+             leaderless,
+         }| match leaderless {
+            Some(_) => Failure::new(
+                failure.exit(),
+                format!("{failure}. --stale saves a state that may lack writes"),
+            ),
+            None => failure,
+        },
+    )?;
     if file.is_dir() {
         return Err(io_failure("write", file, &ErrorKind::IsADirectory.into()));
     }
@@ -65,13 +81,22 @@ pub(super) async fn save(
     Ok(summary)
 }
 
-async fn begin(channel: Admin) -> Result<Responses<SnapshotResponse>, ServiceError> {
+async fn begin(
+    channel: Admin,
+    is_stale: bool,
+) -> Result<Responses<SnapshotResponse>, ServiceError> {
     let mut request = Request::new(SnapshotRequest {});
     let native = MetadataValue::from_static("native");
     request.metadata_mut().insert("quorate-snapshot", native);
-    let answer = channel.snapshot(request).await;
-    let answer = answer?;
-    Ok(answer)
+    if is_stale {
+        request
+            .metadata_mut()
+            .insert("quorate-stale", MetadataValue::from_static("true"));
+    } else {
+        // etcd does not catch up for a snapshot.
+        channel.member_list(exact_members(true)).await?;
+    }
+    channel.snapshot(request).await
 }
 
 async fn receive(
@@ -166,7 +191,7 @@ impl Unfinished {
         let file = self.file.try_clone();
         let synced = work::blocking("flushing to disk", |_| file?.sync_all()).await;
         synced.map_err(|error| io_failure("write", &self.path, &error))?;
-        replacement::put_in_place(&self.file, &self.path, wanted)
+        replacement::put_in_place(&self.file, &self.path, wanted, 0o600)
             .map_err(|error| io_failure("write", wanted, &error))
     }
 }

@@ -28,6 +28,8 @@ pub use self::help::help;
 pub use self::options::{EtcdOptions, LogRotation, LogTarget};
 use self::settings::EtcdSettings;
 
+const INSECURE: &str = "QUORATE_INSECURE";
+
 /// The action that an etcd command line requests.
 #[derive(Debug)]
 pub enum EtcdRequest {
@@ -52,6 +54,15 @@ impl EtcdRequest {
             line::Line::Flags(given) => given,
         };
         let mut warnings = Vec::new();
+        let environment = Vec::from_iter(environment);
+        // etcd has no such flag.
+        let insecure = environment
+            .iter()
+            .find(|(name, value)| name == INSECURE && !value.is_empty());
+        let insecure = insecure
+            .map(|(_, value)| quorate_types::input::boolean(value))
+            .transpose();
+        let insecure = insecure.map_err(|error| format!("{INSECURE}: {error}"))?;
         let mut given = variables(environment, &mut warnings);
         let shadowed = given.iter().filter_map(|variable| {
             let flag = flags
@@ -79,7 +90,8 @@ impl EtcdRequest {
             }
             None => warnings.extend(shadowed),
         }
-        let settings = EtcdSettings::of(&given, file.is_some(), warnings)?;
+        let mut settings = EtcdSettings::of(&given, file.is_some(), warnings)?;
+        settings.arguments.insecure = insecure;
         Ok(Self::Serve(Box::new(settings)))
     }
 }

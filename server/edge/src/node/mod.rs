@@ -55,6 +55,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct Options {
+    pub exposure: quorate_server_node::auth::Exposure,
     pub directory: Arc<Directory>,
     pub outlook: watch::Receiver<v1::EdgeOutlook>,
     pub tls: watch::Receiver<Outgoing>,
@@ -115,7 +116,7 @@ impl EdgeNode {
         (options.registry.cluster_id, options.registry.member_id) = (status.cluster_id, id);
         let registry = Registry::new(options.registry, Arc::new(SystemClock::new()));
         let feed = AuthFeed::default();
-        let auth = Auth::of_edge(feed.clone(), link.clone()).map_err(failed)?;
+        let auth = Auth::of_edge(feed.clone(), link.clone(), options.exposure).map_err(failed)?;
         let interval = Duration::from_millis(status.traffic_interval_ms.into());
         let replica = Replica {
             id,

@@ -103,8 +103,14 @@ impl Replica {
         }
         changes.retain(|name, content| before.get(name) != content.as_deref());
         let revokes = changes.keys().any(|name| name.starts_with("revoked/"));
+        let logs_out = changes
+            .keys()
+            .any(|name| name.starts_with(quorate_store::kinds::LOGOUTS));
         let mut now = before.clone();
         now.copy(changes)?;
+        if logs_out {
+            self.auth.apply_logouts(&now);
+        }
         self.catalog_version = page.version;
         if revokes {
             self.auth.revoke(Revocations::of(&now));

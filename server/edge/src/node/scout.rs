@@ -6,16 +6,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use quorate_http::Backoff;
 use quorate_proto::succession::Relation;
-use quorate_proto::v1::edges_client::EdgesClient;
-use quorate_proto::v1::{ClusterIdentity, DescribeClusterRequest, UpstreamStatus};
+use quorate_proto::v1::{ClusterIdentity, UpstreamStatus};
 use quorate_server_base::address;
-use quorate_server_base::authority::pinned::{self, Successors};
-use quorate_server_base::dial::{Outgoing, dial, dial_with};
-use quorate_tls::Connector;
+use quorate_server_base::cluster_identity::query;
+use quorate_server_base::dial::Outgoing;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::Status;
-use tonic::transport::Channel;
 
 use super::directory::{Directory, Findings, distinct};
 
@@ -23,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// Minimum interval between rounds while the edge node has no primary with a leader.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_INTERVAL: Duration = Duration::from_secs(4);
-/// Average interval between rounds while the primary has a leader. Rounds continue because a promotion does not stop
-/// the old primary.
+/// Average interval between rounds while the primary has a leader. Rounds continue because the old primary may not
+/// reach its promoted standby.
 const QUIET_INTERVAL: Duration = Duration::from_secs(30);
 /// An edge node notices a lost upstream within this time.
 const CONFIRMATION: Duration = Duration::from_secs(5);
@@ -161,29 +157,4 @@ async fn round(
         url: (*url).clone(),
         grace,
     })
-}
-
-/// `None` without a response. A server that lacks the pinned CA has the default identity, which is unrelated to all.
-async fn query(url: &str, tls: &Outgoing, pin: Option<&[u8]>) -> Option<ClusterIdentity> {
-    let channel = match pin {
-        Some(pin) => {
-            let pinned = pinned::connector(Connector::default(), url, pin, Successors::Trusted);
-            let Some(connector) = pinned.await.ok()? else {
-                return Some(ClusterIdentity::default());
-            };
-            dial(url, Some(&connector), |endpoint| endpoint)
-                .await
-                .ok()?
-        }
-        None => dial_with(url, Some(tls), |endpoint| endpoint).await.ok()?,
-    };
-    describe(channel).await.ok()
-}
-
-pub async fn describe(member: Channel) -> Result<ClusterIdentity, Status> {
-    let mut client = EdgesClient::new(member);
-    Ok(client
-        .describe_cluster(DescribeClusterRequest {})
-        .await?
-        .into_inner())
 }

@@ -76,14 +76,7 @@ impl Upstream {
     }
 
     pub(super) fn identity(&self) -> ClusterIdentity {
-        let (catalog, cluster_id) = (self.0.member.catalog(), self.0.member.options().cluster_id);
-        let record = installation::of(&catalog).unwrap_or_default();
-        let is_primary = !catalog.is_standby() && !installation::is_outdated(&catalog);
-        ClusterIdentity {
-            cluster_id,
-            installation_id: record.id,
-            epoch: if is_primary { record.epoch } else { 0 },
-        }
+        installation::identity(&self.0.member.catalog(), self.0.member.options().cluster_id)
     }
 
     fn referrals(&self) -> Vec<SessionNode> {

@@ -36,6 +36,7 @@ impl FrontEnd for Dns {
     fn bind(&mut self, config: &mut Config) -> Result<(), Failure> {
         self.settings = config.front_ends.parse()?;
         self.sockets = DnsSockets::bind(self.settings.addresses())?;
+        config.front_end_sockets.extend(self.sockets.addresses());
         Ok(())
     }
 

@@ -129,9 +129,14 @@ impl Writer<'_> {
                 return Err(Error::new(ErrorCode::FailedPrecondition, why));
             }
             Change::Cancel => {
-                Box::pin(
-                    registry.deregister(self.caller, v1::DeregisterRequest { service: key, id }),
-                )
+                Box::pin(registry.deregister(
+                    self.caller,
+                    v1::DeregisterRequest {
+                        service: key,
+                        id,
+                        signature: None,
+                    },
+                ))
                 .await?;
                 self.directory.note_write();
                 return Ok(None);

@@ -16,7 +16,7 @@ use crate::service::{ClientFilter, XdsService};
 const MAX_LIMIT: usize = 1_000;
 
 pub(crate) fn groups() -> Vec<Group<XdsService>> {
-    vec![Group::with_host_check_for_pages(
+    vec![Group::without_host_check(
         "Traffic",
         vec![routes!(list_xds_clients)],
     )]

@@ -85,6 +85,7 @@ impl AttachedEdge {
                     user: user.into(),
                     generation,
                     revision: None,
+                    login: 0,
                 };
                 match left {
                     Some(left) => (identity, left.as_millis() as u64, 0),
@@ -170,6 +171,7 @@ impl AttachedEdge {
                 user,
                 generation,
                 revision: None,
+                login: 0,
             },
             expires_at_ms => {
                 // As for the person's token, this member must have single sign-on.
@@ -178,6 +180,7 @@ impl AttachedEdge {
                     user,
                     generation,
                     expires_at_ms,
+                    login: 0,
                 }
             }
         })

@@ -23,11 +23,12 @@ use ring::hmac;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::certificate_proofs::Proofs;
+use super::logouts::{Logouts, login_id};
 use super::passwords::Passwords;
 use super::session_ends::SessionEnds;
 use super::token_cache::Verified;
 use super::tokens::{MAX_TOKEN_BYTES, Tokens, delegated_entry};
-use super::{Auth, Credentials, Identity, Inner, new_token_key};
+use super::{Auth, Credentials, Exposure, Identity, Inner, new_token_key};
 
 /// How long an edge node waits for its copy to have a user that a member has just identified.
 const COPY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,7 +53,11 @@ pub(super) struct Delegate {
 
 impl Auth {
     /// Rejects every request until [`set_has_copy`](Self::set_has_copy).
-    pub fn of_edge(feed: AuthFeed, verifier: Arc<dyn Verifier>) -> Result<Self, String> {
+    pub fn of_edge(
+        feed: AuthFeed,
+        verifier: Arc<dyn Verifier>,
+        exposure: Exposure,
+    ) -> Result<Self, String> {
         let key = new_token_key().map_err(|error| error.to_string())?;
         let mut tokens = Tokens::new(0, Duration::ZERO, None);
         tokens.is_delegated = true;
@@ -63,6 +68,8 @@ impl Auth {
             ))),
             feed,
             has_copy: AtomicBool::new(false),
+            exposure,
+            logouts: Logouts::default(),
             revocations: ArcSwapOption::empty(),
             tokens,
             passwords: Passwords::new(AuthOptions::default().bcrypt_cost)?,
@@ -153,6 +160,10 @@ impl Auth {
         entry: &[u8],
         credentials: Kind,
     ) -> Result<Option<Identity>, ServiceError> {
+        let login = match &credentials {
+            Kind::Token(token) => login_id(token),
+            _ => 0,
+        };
         let Some(client) = delegate.verifier.identify(credentials).await? else {
             return Ok(None);
         };
@@ -173,12 +184,14 @@ impl Auth {
                     user,
                     generation,
                     expires_at_ms: valid_until,
+                    login,
                 }
             }
             _ => Identity::Token {
                 user,
                 generation,
                 revision: None,
+                login,
             },
         };
         let verified = Verified {

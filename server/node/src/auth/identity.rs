@@ -22,6 +22,8 @@ pub enum Identity {
         generation: u64,
         /// The auth revision that a JWT names.
         revision: Option<u64>,
+        /// The token's id for a logout; 0 without a token.
+        login: u64,
     },
     /// A person, after single sign-on.
     Session {
@@ -29,6 +31,7 @@ pub enum Identity {
         generation: u64,
         /// Unix time. It ends streams too.
         expires_at_ms: u64,
+        login: u64,
     },
 }
 
@@ -46,6 +49,7 @@ impl Identity {
                 user: user.into(),
                 generation,
                 revision: None,
+                login: 0,
             },
         }
     }
@@ -85,6 +89,14 @@ impl Identity {
                 generation: *generation,
                 serial: &[],
             },
+        }
+    }
+
+    /// The id of the sender's token; 0 without one.
+    pub(super) fn login(&self) -> u64 {
+        match self {
+            Self::Token { login, .. } | Self::Session { login, .. } => *login,
+            Self::Anonymous | Self::Certificate(_) => 0,
         }
     }
 

@@ -9,17 +9,20 @@
 //! - `oidc`, `service_accounts`: logins that an issuer vouches for; `issuer`, `jwks`, `saved_keys`: its keys;
 //! - `delegation`, `attached_edge`: how an edge node has its clients' credentials checked, and how a member does it;
 //! - `certificate_proofs`, `certificate_tickets`: the same for certificates, on an edge node and on a member;
-//! - `session_ends`: ends the streams of a person whose session has expired.
+//! - `session_ends`: ends the streams of a person whose session has expired; `logouts`: ends tokens early;
+//! - `exposure`: whether the server's ports and backups are safe with and without authentication.
 
 mod attached_edge;
 mod certificate_proofs;
 mod certificate_tickets;
 mod claims;
 mod delegation;
+mod exposure;
 mod identity;
 mod issuer;
 mod jwks;
 mod jwt;
+mod logouts;
 mod oidc;
 mod passwords;
 mod saved_keys;
@@ -51,9 +54,11 @@ use tokio_util::task::AbortOnDropHandle;
 
 pub use self::attached_edge::{AttachedEdge, ticket_key};
 pub use self::delegation::Verifier;
+pub use self::exposure::Exposure;
 pub use self::identity::{Credentials, Identity};
 use self::issuer::Issuer;
 pub use self::jwt::Jwt;
+use self::logouts::Logouts;
 pub use self::oidc::{Authorization, Grant, Oidc};
 use self::passwords::Passwords;
 pub use self::passwords::{LoginSource, imported_hash};
@@ -70,6 +75,8 @@ struct Inner {
     feed: AuthFeed,
     /// False while the local copy may wrongly say that authentication is disabled.
     has_copy: AtomicBool,
+    exposure: Exposure,
+    logouts: Logouts,
     /// `None` unless the cluster has its own CA.
     revocations: ArcSwapOption<Revocations>,
     tokens: Tokens,
@@ -91,6 +98,7 @@ impl Auth {
         cluster_id: u64,
         options: &AuthOptions,
         data_dir: &Path,
+        exposure: Exposure,
     ) -> Result<Self, String> {
         let jwt = options.jwt.as_ref().map(Jwt::load).transpose()?;
         let mut tokens = Tokens::new(cluster_id, options.token_ttl, jwt);
@@ -103,6 +111,8 @@ impl Auth {
             delegate: None,
             feed,
             has_copy: AtomicBool::new(false),
+            exposure,
+            logouts: Logouts::default(),
             revocations: ArcSwapOption::empty(),
             tokens,
             passwords: Passwords::new(options.bcrypt_cost)?,
@@ -123,6 +133,7 @@ impl Auth {
             0,
             &AuthOptions::default(),
             Path::new(""),
+            Exposure::default(),
         )
         .unwrap();
         auth.set_has_copy();
@@ -295,7 +306,17 @@ impl Auth {
                 let ttl = left.min(tokens.ttl());
                 Ok((tokens.issue_external(&state, &name, ttl)?, ttl))
             }
-            (state, None) => Ok((tokens.issue(&state, &name)?, tokens.ttl())),
+            (state, None) => {
+                // Two logins in one second get the same JWT, which a logout between them has ended.
+                let mut ttl = tokens.ttl();
+                loop {
+                    let token = tokens.issue(&state, &name, ttl)?;
+                    if !self.0.logouts.contains(logouts::login_id(token.as_bytes())) {
+                        return Ok((token, tokens.ttl()));
+                    }
+                    ttl = ttl.saturating_add(Duration::from_secs(1));
+                }
+            }
         }
     }
 
@@ -361,6 +382,7 @@ impl Auth {
                 .generation(),
             user: name.into(),
             revision: None,
+            login: 0,
         })
     }
 
@@ -417,7 +439,12 @@ impl Auth {
                 None => AuthError::NotReady,
             });
         }
-        self.0.feed.with(look)
+        self.0.feed.with(
+            |state| match state.is_enabled() || self.0.exposure.check(false).is_ok() {
+                true => look(state),
+                false => Err(AuthError::NotReady),
+            },
+        )
     }
 
     fn check(
@@ -460,6 +487,9 @@ impl Auth {
             && state.is_enabled()
             && now_ms() >= *expires_at_ms
         {
+            return Err(AuthError::InvalidToken);
+        }
+        if state.is_enabled() && self.0.logouts.contains(identity.login()) {
             return Err(AuthError::InvalidToken);
         }
         state.rights(identity.actor())

@@ -68,6 +68,17 @@ impl TokenCache {
         Some((entry.valid_until.load(Relaxed), entry.idle_ms))
     }
 
+    /// Forgets the tokens of these senders, so that use no longer extends them.
+    pub(super) fn remove_if(&self, is_ended: impl Fn(&Identity) -> bool) {
+        let _writing = self.swept_at.lock();
+        let old = self.entries.load_full();
+        let mut entries = (*old).clone();
+        for (token, _) in old.iter().filter(|(_, entry)| is_ended(&entry.identity)) {
+            entries.remove_mut(token);
+        }
+        self.entries.store(Arc::new(entries));
+    }
+
     pub(super) fn insert(&self, token: &[u8], key: &[u8], verified: Verified, now: u64) {
         let mut swept_at = self.swept_at.lock();
         let old = self.entries.load_full();

@@ -19,6 +19,7 @@ use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::certificate_tickets::CertificateTickets;
+use super::logouts::login_id;
 use super::session_ends::SessionEnds;
 use super::token_cache::{self, TokenCache, Verified};
 use super::{Identity, Jwt};
@@ -57,8 +58,13 @@ impl Tokens {
     }
 
     /// A token for a user whose password was checked.
-    pub(super) fn issue(&self, state: &AuthState, name: &str) -> Result<String, ServiceError> {
-        let expiry = unix_ms().saturating_add(millis(self.ttl()));
+    pub(super) fn issue(
+        &self,
+        state: &AuthState,
+        name: &str,
+        ttl: Duration,
+    ) -> Result<String, ServiceError> {
+        let expiry = unix_ms().saturating_add(millis(ttl));
         if let Some(jwt) = &self.jwt {
             return jwt.sign(name, state.revision(), expiry / 1_000);
         }
@@ -101,17 +107,36 @@ impl Tokens {
         if let Some(identity) = self.cache.get(&entry, key, now) {
             return Ok(identity);
         }
-        let text = str::from_utf8(token).ok();
-        let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES && !self.is_delegated);
-        let text = text.ok_or(AuthError::InvalidToken)?;
-        let verified = match (self.verify_simple(state, key, text, now), &self.jwt) {
-            (Some(verified), _) => verified,
-            (None, Some(jwt)) => verify_jwt(jwt, state, text)?,
-            (None, None) => return Err(AuthError::InvalidToken),
-        };
+        let verified = self.verify_signature(state, key, token, now)?;
         let identity = verified.identity.clone();
         self.cache.insert(token, key, verified, now);
         Ok(identity)
+    }
+
+    /// The Unix time in ms until which a member that has never seen the token would accept it, or later.
+    pub(super) fn latest_expiry(&self, state: &AuthState, token: &[u8]) -> u64 {
+        let now = unix_ms();
+        let verified = state
+            .token_key()
+            .and_then(|key| self.verify_signature(state, key, token, now).ok());
+        verified.map_or(now, |verified| verified.valid_until)
+    }
+
+    fn verify_signature(
+        &self,
+        state: &AuthState,
+        key: &[u8],
+        token: &[u8],
+        now: u64,
+    ) -> Result<Verified, AuthError> {
+        let text = str::from_utf8(token).ok();
+        let text = text.filter(|text| text.len() <= MAX_TOKEN_BYTES && !self.is_delegated);
+        let text = text.ok_or(AuthError::InvalidToken)?;
+        match (self.verify_simple(state, key, text, now), &self.jwt) {
+            (Some(verified), _) => Ok(verified),
+            (None, Some(jwt)) => verify_jwt(jwt, state, text),
+            (None, None) => Err(AuthError::InvalidToken),
+        }
     }
 
     fn verify_simple(
@@ -138,19 +163,22 @@ impl Tokens {
         let key = hmac::Key::new(hmac::HMAC_SHA256, key);
         hmac::verify(&key, &self.signed(claims, user), &BASE64.decode(mac).ok()?).ok()?;
         let expires_at_ms = expiry.parse::<u64>().ok().filter(|expiry| now < *expiry)?;
-        let (generation, user) = (user.generation(), name.into());
+        let (generation, user, login) =
+            (user.generation(), name.into(), login_id(token.as_bytes()));
         let identity = if matches!(external, Some(External::Person { .. })) {
             self.session_ends.as_ref()?.add(expires_at_ms);
             Identity::Session {
                 user,
                 generation,
                 expires_at_ms,
+                login,
             }
         } else {
             Identity::Token {
                 user,
                 generation,
                 revision: None,
+                login,
             }
         };
         let idle_ms = millis(self.simple_ttl);
@@ -193,6 +221,7 @@ fn verify_jwt(jwt: &Jwt, state: &AuthState, token: &str) -> Result<Verified, Aut
             user: claims.username.into(),
             generation,
             revision: Some(revision),
+            login: login_id(token.as_bytes()),
         },
         valid_until: claims.exp.map_or(u64::MAX, |exp| (exp * 1_000.0) as u64),
         idle_ms: 0,
@@ -251,7 +280,7 @@ mod tests {
             let apply = |state: AuthState, change| state.apply(change).unwrap().0;
             let state = changes.into_iter().fold(AuthState::default(), apply);
             let tokens = Tokens::new(1, Duration::from_secs(300), None);
-            let token = tokens.issue(&state, ROOT).unwrap();
+            let token = tokens.issue(&state, ROOT, tokens.ttl()).unwrap();
             assert_eq!(tokens.verify(&state, token.as_bytes()).is_ok(), is_valid);
         }
     }

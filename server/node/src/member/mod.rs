@@ -18,6 +18,7 @@ pub mod limits;
 mod observation;
 mod outlook;
 pub mod policy_census;
+mod propose;
 mod propose_error;
 pub mod quota;
 mod reads;
@@ -35,11 +36,10 @@ pub(crate) mod versions;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use prost::Message;
 use quorate_auth::Actor;
 use quorate_opaque::Opaque;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -48,21 +48,18 @@ use quorate_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantResponse, LeaseRevokeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
-use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
-use quorate_proto::log::{Amendment, BoundedWrite, Command, LeaseGrant, LeaseRevoke};
-use quorate_proto::v1::ServiceScope;
-use quorate_raft::{MemberChange, Node, Peers, ProposeError, Reply, Suffrage, Timing};
+use quorate_proto::log::{Amendment, Command, LeaseGrant, LeaseRevoke};
+use quorate_raft::{MemberChange, Node, Peers, Reply, Suffrage, Timing};
 use quorate_rollout::Stopwatches;
 use quorate_server_base::service_error;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::ClusterVersion;
-use quorate_store::{Catalog, EtcdError, Store};
+use quorate_store::{Catalog, Store};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub use self::outlook::AttachedOutlook;
-use crate::executor;
 use crate::member::stall::Pulse;
 use crate::member::traffic::Traffic;
 use crate::quotas::Quotas;
@@ -181,6 +178,8 @@ struct Inner {
     awaits_users: AtomicBool,
     /// Saves each proposal a look at the catalog: see [`record_floor`](Member::record_floor).
     has_recorded_floor: AtomicBool,
+    /// Not 0 from when a promoted standby is found to have replaced this epoch until the cluster is demoted.
+    replaced_epoch: AtomicU64,
     /// Only for the report.
     auth: std::sync::OnceLock<crate::auth::Auth>,
     /// Held while it is written to the log how much time leases have left.
@@ -240,6 +239,7 @@ impl Member {
             next_lease_id: AtomicI64::new(fastrand::i64(1..1 << 62)),
             awaits_users: AtomicBool::new(false),
             has_recorded_floor: AtomicBool::new(false),
+            replaced_epoch: AtomicU64::new(0),
             auth: std::sync::OnceLock::new(),
             lease_checkpoints: tokio::sync::Mutex::default(),
             chores: TaskTracker::new(),
@@ -370,78 +370,12 @@ impl Member {
         }
     }
 
-    fn ensure_writable(&self) -> Result<(), ServiceError> {
-        if self.0.options.read_only {
-            return Err(service_error::read_only());
-        }
-        Ok(())
-    }
-
-    /// `operates` is for an amendment: see [`amend_for`](Self::amend_for).
-    async fn propose(
-        &self,
-        by: Actor<'_>,
-        operates: Vec<ServiceScope>,
-        op: Op,
-    ) -> Result<Reply, ServiceError> {
-        self.ensure_writable()?;
-        if !self.0.has_recorded_floor.load(Ordering::Relaxed) {
-            Box::pin(self.record_floor()).await?;
-        }
-        let _reserved = self.0.quotas.reserve(&self.0.store, by, &op)?;
-        let command = Command { op: Some(op) };
-        if command.encoded_len() > self.0.options.max_request_bytes {
-            // etcd tells first what else is wrong with it.
-            self.0
-                .store
-                .validate(&command)
-                .map_err(service_error::refused)?;
-            return Err(
-                service_error::too_large().over_size_limit(self.0.options.max_request_bytes)
-            );
-        }
-        let op = command.op.map(|op| self.bound_response(op));
-        let is_bounded = matches!(op, Some(Op::Bounded(_) | Op::Consul(_)));
-        let command = self.attribute(by, operates, Command { op });
-        executor::gather_this_turn(&self.0.node);
-        let _handoff = quorate_scheduler::hand_off();
-        if is_bounded {
-            return Box::pin(self.propose_bounded(command)).await;
-        }
-        self.0
-            .node
-            .propose(command)
-            .await
-            .map_err(propose_error::unanswered)
-    }
-
-    /// Attaches the response size limit to a write that can return many keys.
-    fn bound_response(&self, op: Op) -> Op {
-        let write = match op {
-            Op::DeleteRange(request) if request.prev_kv => Write::DeleteRange(request),
-            Op::Txn(request) => Write::Txn(request),
-            other => return other,
-        };
-        Op::Bounded(BoundedWrite {
-            max_response_bytes: self.0.options.max_answer_bytes as u64,
-            write: Some(write),
-        })
-    }
-
-    /// Proposes again while other large responses fill the log entry. Each entry completes at least one of them.
-    async fn propose_bounded(&self, command: Command) -> Result<Reply, ServiceError> {
-        let deadline = tokio::time::Instant::now() + self.0.options.timing.answer;
-        loop {
-            match self.0.node.propose(command.clone()).await {
-                Err(ProposeError::Etcd(EtcdError::EntryFull))
-                    if tokio::time::Instant::now() < deadline => {}
-                outcome => return outcome.map_err(propose_error::unanswered),
-            }
-        }
-    }
-
     /// Waits until the local state has everything acknowledged before this call.
     pub async fn read_barrier(&self) -> Result<(), ServiceError> {
+        // A recovered cluster's revision jumps at its first command, and no read may come before that.
+        if !self.0.has_recorded_floor.load(Ordering::Relaxed) && self.0.store.is_recovering() {
+            Box::pin(self.record_floor()).await?;
+        }
         self.0
             .node
             .read_barrier()

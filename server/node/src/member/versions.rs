@@ -7,7 +7,7 @@ use futures::future::join_all;
 use prost::Message as _;
 use quorate_auth::Actor;
 use quorate_proto::log::command::Op;
-use quorate_proto::log::{Amendment, Command, Document};
+use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1::{Done, MemberVersion, VersionSupport};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::service_error::ServiceError;
@@ -15,7 +15,7 @@ use quorate_server_base::version;
 use quorate_store::Catalog;
 use quorate_store::kinds::CLUSTER_VERSION;
 
-use super::{Member, propose_error, version_hold};
+use super::{Member, version_hold};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -62,11 +62,8 @@ impl Member {
                 self.0.has_recorded_floor.store(true, Ordering::Relaxed);
                 return Ok(());
             }
-            let op = Some(Op::Amend(record(&catalog, version::FLOOR)));
-            let command = self.attribute(Actor::Server, Vec::new(), Command { op });
-            let proposed = self.node().propose(command).await;
-            proposed.map_err(propose_error::unanswered)?;
-            self.read_barrier().await?;
+            self.propose_own(Op::Amend(record(&catalog, version::FLOOR)))
+                .await?;
         }
     }
 

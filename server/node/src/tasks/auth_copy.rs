@@ -27,14 +27,14 @@ pub async fn before_ready(auth: &Auth) {
     let _ = tokio::time::timeout(READY_TIMEOUT, auth.until_has_copy()).await;
 }
 
-/// Tells `auth` when the member may serve by its own copy.
-pub async fn await_copy(
+/// Tells `auth` when the member may serve by its own copy. Returns only why that copy makes the member's settings unsafe.
+pub async fn enforce(
     member: Member,
     admission: Arc<Admission>,
     auth: Auth,
     has_joined: bool,
     is_expected: bool,
-) {
+) -> String {
     // An empty directory may be a lost one. By default, a plaintext member serves discovery before its first quorum.
     let listeners = &member.options().tls.listeners;
     let must_confirm = !has_joined
@@ -66,7 +66,11 @@ pub async fn await_copy(
         }
         member.set_awaits_users(false);
     }
+    if let Err(why) = auth.exposure().check(member.auth_state().is_enabled()) {
+        return why.to_owned();
+    }
     auth.set_has_copy();
+    auth.until_exposed().await
 }
 
 /// For a member whose copy has no users, silence counts as disabled: a cluster without any must serve discovery with no quorum.

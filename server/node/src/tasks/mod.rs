@@ -26,6 +26,7 @@ pub mod registry_rights;
 pub mod rollouts;
 pub mod silence_expiry;
 pub mod slot_placement;
+pub mod succession;
 pub mod traffic;
 mod update_expiry;
 pub mod v2_upkeep;

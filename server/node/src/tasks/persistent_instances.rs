@@ -180,6 +180,7 @@ impl Slot {
             let request = v1::DeregisterRequest {
                 service: Some((&name.0).into()),
                 id: name.1,
+                signature: None,
             };
             // If that fails, it goes at its TTL.
             drop(shared.registry.deregister(&request).await);

@@ -47,6 +47,10 @@ pub struct Tls {
     pub to_peers: Option<Outgoing>,
     /// For the probes of persistent instances.
     pub(crate) to_probes: Connector,
+    /// For dialling a standby that has no CA of its own.
+    pub(crate) to_standbys: Connector,
+    /// Whether a client's certificate passes at the peer port.
+    pub(crate) admits_clients_as_members: bool,
     pub(crate) listeners: Vec<ListenerStatus>,
     startup_files: Vec<(&'static str, std::path::PathBuf)>,
     unsaved: Vec<self_signed::Unsaved>,

@@ -60,7 +60,9 @@ impl Tls {
             &settings.client,
         )?;
         check_plaintext(config, Side::Peer, &config.listen_peer, &settings.peer)?;
-        if tls.shares_a_ca() && !names_members(&settings.peer) {
+        tls.to_standbys = to_standbys(config).unwrap_or_else(|| tls.to_probes.clone());
+        tls.admits_clients_as_members = tls.shares_a_ca() && !names_members(&settings.peer);
+        if tls.admits_clients_as_members {
             let which = match settings.peer.dial_cert {
                 Some(_) => "",
                 None => " that has serverAuth and a host name",
@@ -305,6 +307,23 @@ fn to_peers(config: &Config, port: &Acceptor, protocol: Protocol) -> anyhow::Res
         revocations: port.revocations.clone(),
         source: None,
     })
+}
+
+/// A standby usually shares the client port's CA. `None` if the probes' settings apply instead.
+fn to_standbys(config: &Config) -> Option<Connector> {
+    let (client, probe) = (&config.tls.client, &config.tls.probe);
+    let own = ClientOptions {
+        ca: Some(
+            client
+                .ca
+                .clone()
+                .filter(|_| *probe == ClientOptions::default())?,
+        ),
+        cert: client.cert.clone(),
+        key: client.key.clone(),
+        ..ClientOptions::default()
+    };
+    Connector::new(&own).ok()
 }
 
 /// The names for a self-signed certificate.

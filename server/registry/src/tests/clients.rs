@@ -194,6 +194,7 @@ impl World {
         let request = v1::DeregisterRequest {
             service: key(name),
             id: id.into(),
+            signature: None,
         };
         self.registry
             .deregister(&request)

@@ -109,6 +109,7 @@ impl Simulation {
         let request = v1::DeregisterRequest {
             service: key(service),
             id,
+            signature: None,
         };
         let cluster = &mut self.clusters[region];
         let response = cluster.call(node, async |registry| registry.deregister(&request).await);

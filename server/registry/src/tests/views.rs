@@ -193,6 +193,7 @@ fn a_client_that_returns_to_a_node_without_the_service_does_not_undo_a_deregistr
     let request = v1::DeregisterRequest {
         service: key("web"),
         id: "i".into(),
+        signature: None,
     };
     let response = cluster.call(0, async |registry| registry.deregister(&request).await);
     assert!(response.unwrap().warning.contains("override out"));

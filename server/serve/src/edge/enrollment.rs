@@ -16,7 +16,7 @@ use quorate_server_base::dial::{Outgoing, Policy};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
-use quorate_server_edge::node::{Directory, EdgeNode, Seeds, scout};
+use quorate_server_edge::node::{Directory, EdgeNode, Seeds};
 use quorate_tls::Connector;
 use quorate_types::Error;
 use tokio::sync::watch;
@@ -311,7 +311,9 @@ impl Enrollment {
     ) -> Result<EnrollResponse, Failed> {
         let unavailable = |status: tonic::Status| Failed::Unavailable(status.message().to_owned());
         let member = self.connect(address::bare(url)).await?;
-        let cluster = scout::describe(member.clone()).await.map_err(unavailable)?;
+        let cluster = quorate_server_base::cluster_identity::describe(member.clone())
+            .await
+            .map_err(unavailable)?;
         let relation = directory.relation(cluster);
         // At the start, a valid token outranks the state file.
         if relation == Relation::Unrelated

@@ -25,6 +25,7 @@ use quorate_server_base::failure::{Exit, Failure, no_resources};
 use quorate_server_config::{Config, Origin};
 use quorate_server_edge::gate;
 use quorate_server_edge::node::{Directory, EdgeNode, Options, Seeds, scout};
+use quorate_server_node::auth::Exposure;
 use quorate_server_node::tls::Acceptor;
 use quorate_server_service::Service;
 use tokio::sync::watch;
@@ -129,6 +130,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let ended = runtime.block_on(Box::pin(async {
         let mut signals = StopSignals::catch().map_err(no_resources)?;
         let listeners = bound.secure(&config)?;
+        options.exposure = Exposure::of(&config, &listeners.tls).map_err(settings::usage)?;
         tokio::spawn(Arc::clone(&listeners.tls).refresh());
         let next_start = NextStart {
             secure: config.secure.clone(),
@@ -157,7 +159,10 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
                 _ = signals.next() => return Ok(()),
             };
             node.user = node.user.take().or_else(|| arguments.certificate_user());
-            let directory = &process.options.directory;
+            let (directory, auth) = (&process.options.directory, node.auth.clone());
+            if let Some(why) = auth.until_exposed().now_or_never() {
+                return Err(settings::usage(why));
+            }
             let (superseded, status) = (directory.superseded(), node.edge.status.clone());
             let renewing = enrollment
                 .as_mut()
@@ -165,6 +170,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             let mut serving = serve(&process, node, &mut front_ends, &ready_file)?;
             tokio::select! {
                 failure = serving.node.failure() => return Err(failure),
+                why = auth.until_exposed() => return Err(settings::usage(why)),
                 Some(never) = OptionFuture::from(renewing) => match never {},
                 never = scout::run(directory, &process.tls, Some(status)) => match never {},
                 () = superseded => drop(tokio::spawn(serving.retire())),
@@ -229,6 +235,7 @@ fn options(
         registry.warm_up,
     ) = (0, true, None);
     Ok(Options {
+        exposure: Exposure::default(),
         directory: Arc::clone(directory),
         outlook,
         tls: watch::channel(arguments.tls()?).1,
@@ -259,7 +266,9 @@ fn serve(
         connections,
         ..
     } = process;
-    let (directory, browsers) = (&process.options.directory, Arc::clone(&process.browsers));
+    let directory = &process.options.directory;
+    let browsers = BrowserPolicy::clone(&process.browsers).guarding_loopback(config, &node.auth);
+    let browsers = Arc::new(browsers);
     let (stopping, addresses) = (node.edge.stopping.clone(), &listeners.addresses);
     let health = HealthReporter::new();
     let common = metrics::Node {

@@ -13,7 +13,7 @@ use quorate_types::input;
 /// The flags of `quorate serve` that an edge node has too, beside those of the front ends.
 pub const SHARED_FLAGS: &str = "config name zone join join-token-file tls-san cert-lifetime \
     listen-client listen-metrics-urls advertise-client cors \
-    host-whitelist ready-file probe-trusted-ca-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
+    host-whitelist insecure ready-file probe-trusted-ca-file cert-file key-file trusted-ca-file client-cert-auth client-cert-allowed-cn \
     client-cert-allowed-hostname client-crl-file allow-plaintext tls-min-version tls-max-version cipher-suites \
     strict-certificates push-interval eviction-budget eviction-refill drain-timeout max-connections max-streams-per-connection max-namespaces \
     max-services-per-namespace max-instances max-instances-per-service max-sessions client-threads log-format log-level";

@@ -141,6 +141,16 @@ impl Service {
         _request: SnapshotRequest,
     ) -> Result<Responses<SnapshotResponse>, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
+        if !caller.accepts_stale_snapshot {
+            // etcd's clients would repeat an unavailable call for ever, without a word.
+            member.require_quorum().await.map_err(|error| {
+                let why = format!(
+                    "this member may lack writes ({}); save from another, or use 'quorate snapshot save --stale'",
+                    error.message()
+                );
+                quorate_server_base::service_error::from_code(quorate_types::ErrorCode::FailedPrecondition, &why)
+            })?;
+        }
         let lost = self.auth().lost(identity, |rights| rights.is_root());
         let action = format!("save a snapshot of member {:x}", member.options().member_id);
         let beginning = self.maintenance().snapshots.begin(member, caller);

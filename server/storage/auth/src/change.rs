@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use prost::Message;
 use quorate_proto::authpb::Permission;
 use quorate_proto::convert;
-use quorate_proto::log::{AuthRole, AuthSettings, AuthUser, ServiceIdentity};
+use quorate_proto::log::{
+    AuthRole, AuthSettings, AuthUser, RoleKeys, RoleServices, ServiceIdentity,
+};
 use quorate_proto::v1::ServicePermission;
 
 use crate::external::awaits_person;
@@ -376,4 +378,32 @@ fn range(permission: &Permission) -> (&[u8], &[u8]) {
 
 fn permissions(role: &AuthRole) -> usize {
     role.keys.len() + role.services.len()
+}
+
+impl AuthState {
+    /// Extends a grant by the rights that its role already has on exactly the same keys or services.
+    pub fn keep_granted_rights(&self, change: &mut Change) {
+        match change {
+            Change::GrantKeys(RoleKeys {
+                role,
+                permission: Some(new),
+            }) => {
+                let mut granted = self.role(role).into_iter().flat_map(Role::keys);
+                if granted.any(|old| range(old) == range(new) && old.perm_type != new.perm_type) {
+                    new.set_perm_type(quorate_proto::authpb::permission::Type::Readwrite);
+                }
+            }
+            Change::GrantServices(RoleServices {
+                role,
+                permission: Some(new),
+            }) => {
+                let mut granted = self.role(role).into_iter().flat_map(Role::services);
+                let old = granted.find(|old| Scope::of(old) == Scope::of(new));
+                for right in old.into_iter().flat_map(crate::ServiceRight::named_in) {
+                    *right.field(new) = true;
+                }
+            }
+            _ => {}
+        }
+    }
 }

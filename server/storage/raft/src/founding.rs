@@ -107,6 +107,7 @@ pub fn rebuild_alone(config: &NodeConfig, lost: Identity, store: &Store) -> Resu
     if cluster_id.is_none_or(|id| id == lost.cluster_id) {
         let recovered = open_lost(config, lost)?;
         apply_rest(&recovered, store, state, lost.cluster_id)?;
+        store.mark_recovered()?;
         let members = BTreeMap::from([(config.member_id, config.member.clone())]);
         begin(config.cluster_id, store, members)?;
     }

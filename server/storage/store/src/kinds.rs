@@ -46,6 +46,12 @@ pub const INSTALLATION: &str = "installation";
 /// The records that a standby takes over at its promotion.
 pub const HANDOVER: &str = "standby/handover";
 
+/// The directory of the tokens that a logout has ended.
+pub const LOGOUTS: &str = "cluster/logout/";
+
+/// Empty. A restore or a forced new cluster sets it, and the next command raises the revision and deletes it.
+pub const RECOVERED: &str = "recovered";
+
 /// All kinds. No prefix starts with another.
 #[rustfmt::skip]
 pub const KINDS: &[Kind] = &[
@@ -88,6 +94,7 @@ pub const KINDS: &[Kind] = &[
     kind("link-export/", "link_export", Copies::Snapshot),
     kind("standby/state", "standby_state", Copies::Snapshot),
     kind(HANDOVER, "handover", Copies::Snapshot),
+    kind(RECOVERED, "recovery_mark", Copies::Snapshot),
     kind("staging", "staging_copy", Copies::Snapshot),
     // The defaults that a cluster of release 0.5.0 or earlier was created with. Only those releases read them.
     kind("never-upgraded", "default_limits", Copies::Snapshot),
@@ -99,6 +106,7 @@ pub const KINDS: &[Kind] = &[
     kind(CLUSTER_VERSION, "cluster_version", Copies::None),
     kind(VERSION_HOLDS, "cluster_version_hold", Copies::None),
     kind("cluster/token/", "join_token", Copies::None),
+    kind(LOGOUTS, "logout", Copies::None),
     kind("cluster/epoch", "epoch_mark", Copies::None),
     kind("cluster/turn/", "catalog_turn", Copies::None),
     kind("cluster/quiet-versions", "quiet_versions", Copies::None),

@@ -23,7 +23,7 @@ use crate::writing::{LeaseChange, Writing};
 /// The catalog document that holds the [`StandbyState`].
 pub(crate) const STATE: &str = "standby/state";
 /// The limit of revisions and versions. Snapshots have the same, and counting on from it cannot overflow.
-const MAX_REVISION: i64 = 1 << 62;
+pub(crate) const MAX_REVISION: i64 = 1 << 62;
 /// The longest description of a source.
 const MAX_SOURCE_BYTES: usize = 1024;
 

@@ -56,6 +56,8 @@ impl Writer {
             row: Vec::new(),
             responses: Default::default(),
         };
+        let first = batch.commands.first();
+        let has_jumped = first.is_some_and(|first| writing.jump_if_recovered(first.proposed_at_ms));
         let mut outcomes = Vec::with_capacity(batch.commands.len());
         for command in batch.commands {
             outcomes.push(writing.apply(command)?);
@@ -72,7 +74,7 @@ impl Writer {
         tell_clock(shared, lease_changes);
         let revision = self.standing.revision;
         let watchable_from = self.standing.catalog.standby().watchable_from;
-        if revision > revision_before && watchable_from > revision_before {
+        if has_jumped || (revision > revision_before && watchable_from > revision_before) {
             // The history may have a gap. Watchers read it again, and those that need the gap are cancelled.
             shared.hub.skip_to(revision);
         } else {

@@ -238,18 +238,18 @@ async fn a_self_signed_certificate_is_kept_and_can_be_pinned() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_exposed_port_gets_a_warning() -> Result<()> {
+async fn an_exposed_port_gets_a_warning_even_with_insecure() -> Result<()> {
     let pki = Pki::new()?;
     let exposed = ["--listen-client", "0.0.0.0:0", "--listen-peer", "0.0.0.0:0"];
     let start = |flags: &[&str]| Server::start_with(&[&exposed, flags].concat());
-    let plain = start(&[])?;
+    let plain = start(&["--insecure"])?;
     until_logged(&plain, "without TLS or authentication").await?;
     until_logged(
         &plain,
         "without TLS, so anyone who reaches it can act as a member",
     )
     .await?;
-    let encrypted = start(&["--auto-tls", "--peer-auto-tls"])?;
+    let encrypted = start(&["--insecure", "--auto-tls", "--peer-auto-tls"])?;
     until_logged(&encrypted, "without authentication").await?;
     until_logged(&encrypted, "without checking certificates").await?;
     for quiet in [

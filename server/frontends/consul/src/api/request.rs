@@ -59,6 +59,8 @@ impl FromRequestParts<Api> for Query {
     }
 }
 
+pub(super) const KEYS_HAVE_NO_NAMESPACE: &str = "keys have no namespaces; remove 'ns' and X-Consul-Namespace, and give each namespace's keys a prefix";
+
 impl Query {
     async fn read(parts: &Parts, api: &Api, may_be_anonymous: bool) -> Result<Self, Error> {
         let pairs = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
@@ -106,6 +108,12 @@ impl Query {
         };
         let namespace = query.get("ns").or_else(|| header("x-consul-namespace"));
         query.namespace = namespace.unwrap_or(DEFAULT_NAMESPACE).to_owned();
+        let path = parts.uri.path();
+        if query.namespace != DEFAULT_NAMESPACE
+            && (path.starts_with("/v1/kv/") || path == "/v1/txn")
+        {
+            return Err(invalid(KEYS_HAVE_NO_NAMESPACE));
+        }
         caller.namespace = Some(query.namespace.as_str().into());
         let may_be_anonymous = may_be_anonymous
             && login.is_none()

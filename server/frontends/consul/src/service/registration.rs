@@ -263,6 +263,7 @@ impl Registration {
         v1::DeregisterRequest {
             service: Some((&self.service).into()),
             id: self.instance.id.clone(),
+            signature: None,
         }
     }
 

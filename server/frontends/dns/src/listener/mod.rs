@@ -41,6 +41,10 @@ impl DnsSockets {
         sockets.map(Self)
     }
 
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        self.0.iter().filter_map(|(tcp, _)| tcp.address)
+    }
+
     /// Starts the threads, which read queries once `may_serve` resolves. TCP connections count among `connections`.
     ///
     /// # Errors
@@ -54,7 +58,7 @@ impl DnsSockets {
     ) -> io::Result<DnsThreads> {
         let mut threads = DnsThreads {
             runtime: None,
-            addresses: self.0.iter().filter_map(|(tcp, _)| tcp.address).collect(),
+            addresses: self.addresses().collect(),
         };
         if self.0.is_empty() {
             return Ok(threads);

@@ -59,9 +59,6 @@ impl Gateway {
     }
 
     async fn respond(self: Arc<Self>, request: Request<RequestBody>) -> Response<Body> {
-        if let Some(rejection) = self.browsers.rebinding_rejection(&request) {
-            return rejection;
-        }
         // etcd's gateway cannot pass a certificate's user on, and rejects the request rather than run it as another.
         let sender = caller::from_headers(request.headers()).credentials;
         if sender.has_certificate() && self.service.is_auth_enabled() {

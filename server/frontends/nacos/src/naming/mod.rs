@@ -133,6 +133,7 @@ impl Api {
         let request = v1::DeregisterRequest {
             service: Some(service.into()),
             id,
+            signature: None,
         };
         match self.service.registry().deregister(caller, request).await {
             Err(error) if error.code() == ErrorCode::FailedPrecondition => {

@@ -145,6 +145,7 @@ impl Api {
                 old: old.map(|old| v1::DeregisterRequest {
                     service: old.service,
                     id: id.to_owned(),
+                    signature: None,
                 }),
                 new: new.clone(),
                 keeps_owner: false,

@@ -139,7 +139,11 @@ async fn deregister_instance(
     Asked(place): Asked<InNamespace>,
 ) -> Result<Json<Removed>, HttpError> {
     let service = Some(key(&place.namespace, &service));
-    let request = v1::DeregisterRequest { service, id };
+    let request = v1::DeregisterRequest {
+        service,
+        id,
+        signature: None,
+    };
     let v1::DeregisterResponse { removed, warning } =
         api.registry.deregister(&caller, request).await?;
     Ok(Json(Removed { removed, warning }))

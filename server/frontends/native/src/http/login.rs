@@ -10,7 +10,7 @@ use http::{HeaderMap, Uri, header};
 use quorate_server_api::Scope;
 use quorate_server_api::caller::Calling;
 use quorate_server_api::http::BrowserPolicy;
-use quorate_server_api::http::credentials::{COOKIE, basic};
+use quorate_server_api::http::credentials::{COOKIE, basic, cookie};
 use quorate_server_api::http::error::HttpError;
 use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
@@ -134,12 +134,18 @@ async fn log_in(
     }
     let login = service.log_in(&caller, user.clone(), password).await;
     let (token, ttl) = login.map_err(failed)?;
-    Ok(logged_in(user, token, ttl, cookie))
+    Ok(logged_in(user, token, ttl, cookie.then_some(&headers)))
 }
 
-fn logged_in(user: String, token: String, ttl: Duration, as_cookie: bool) -> Response {
+/// `for_cookie` has the headers of a request for a cookie.
+fn logged_in(
+    user: String,
+    token: String,
+    ttl: Duration,
+    for_cookie: Option<&HeaderMap>,
+) -> Response {
     // Without a lifetime of its own, because each use extends a simple token.
-    let cookie = as_cookie.then(|| set_cookie(&token, ""));
+    let cookie = for_cookie.map(|request| set_cookie(&token, "", request));
     let response = LoginResponse {
         user,
         token: cookie.is_none().then_some(token),
@@ -210,13 +216,29 @@ async fn finish_sso(
         redirect_uri: request.redirect_uri,
     };
     let Session { user, token, ttl } = service.finish_sso(&caller, &grant).await?;
-    Ok(logged_in(user, token, ttl, request.cookie))
+    Ok(logged_in(
+        user,
+        token,
+        ttl,
+        request.cookie.then_some(&headers),
+    ))
 }
 
-/// Deletes the login cookie.
+/// Ends the request's token, and deletes the login cookie.
+///
+/// Needs a quorum if the token is valid.
 #[utoipa::path(post, path = "/v1/logout", security(()), responses((status = 200, body = LoggedOut)))]
-async fn log_out(Asked(NoQuery {}): Asked<NoQuery>) -> impl IntoResponse {
-    (set_cookie("", "; Max-Age=0"), Json(LoggedOut {}))
+async fn log_out(
+    State(service): State<Service>,
+    Calling(mut caller): Calling,
+    Asked(NoQuery {}): Asked<NoQuery>,
+    headers: HeaderMap,
+) -> Result<impl IntoResponse, HttpError> {
+    if let Some(token) = cookie(&headers).filter(|_| !caller.credentials.has_token()) {
+        caller.credentials.set_token(token);
+    }
+    service.log_out(&caller).await?;
+    Ok((set_cookie("", "; Max-Age=0", &headers), Json(LoggedOut {})))
 }
 
 fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<LoginRequest> {
@@ -238,8 +260,21 @@ fn form(mut fields: Map<String, Value>, headers: &HeaderMap) -> Option<LoginRequ
     })
 }
 
-fn set_cookie(token: &str, lifetime: &str) -> [(header::HeaderName, String); 1] {
-    let secure = if Scope::is_tls() { "; Secure" } else { "" };
+fn set_cookie(
+    token: &str,
+    lifetime: &str,
+    request: &HeaderMap,
+) -> [(header::HeaderName, String); 1] {
+    // Behind several proxies, the first is the browser's. A false claim only costs its sender the cookie.
+    let proxied = request
+        .get("x-forwarded-proto")
+        .and_then(|list| list.to_str().ok()?.split(',').next());
+    let is_https = proxied.is_some_and(|scheme| scheme.trim().eq_ignore_ascii_case("https"));
+    let secure = if Scope::is_tls() || is_https {
+        "; Secure"
+    } else {
+        ""
+    };
     let cookie = format!("{COOKIE}={token}; Path=/v1{lifetime}; HttpOnly; SameSite=Strict{secure}");
     [(header::SET_COOKIE, cookie)]
 }

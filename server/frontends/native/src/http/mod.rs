@@ -74,9 +74,9 @@ fn groups() -> Vec<Group<Service>> {
     vec![
         Group::new("Cluster", cluster::routes()),
         Group::new("Inventory", inventory::routes()),
-        Group::with_host_check_for_pages("Policies", policies::routes()),
-        Group::with_host_check_for_pages("Rollouts", rollouts::routes()),
-        Group::with_host_check_for_pages("Alerts", alerts::routes()),
+        Group::without_host_check("Policies", policies::routes()),
+        Group::without_host_check("Rollouts", rollouts::routes()),
+        Group::without_host_check("Alerts", alerts::routes()),
         Group::without_host_check("Services", prometheus::routes()),
         Group::without_host_check("Login", login::routes()),
         Group::new("Login", me::routes()),

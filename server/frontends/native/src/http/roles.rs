@@ -137,6 +137,9 @@ struct KeyGrant {
     /// Whether `key` is a prefix. An empty prefix is all keys.
     #[serde(default)]
     prefix: bool,
+    /// Whether the role keeps the rights that it has on exactly this scope.
+    #[serde(default)]
+    add: bool,
 }
 
 /// Grants, replaces or revokes a role's permission on exactly these keys.
@@ -145,10 +148,11 @@ struct KeyGrant {
 #[utoipa::path(put, path = "/v1/role/keys", params(OneRole), request_body = KeyGrant, responses((status = 200, body = AccessChanged)))]
 async fn set_key_rights(
     State(service): State<Service>,
-    Known(caller): Known,
+    Known(mut caller): Known,
     Asked(query): Asked<OneRole>,
     Given(grant): Given<KeyGrant>,
 ) -> Changed {
+    caller.adds_rights = grant.add;
     let (key, range_end) = key_range(grant.key.into_vec(), grant.range_end, grant.prefix)?;
     let has = |right| grant.rights.contains(&right);
     let kind = match (has(KeyRight::Read), has(KeyRight::Write)) {
@@ -208,6 +212,9 @@ struct ServiceGrant {
     /// Whether `service` is a prefix, also without a final `*`.
     #[serde(default)]
     prefix: bool,
+    /// Whether the role keeps the rights that it has on exactly this scope.
+    #[serde(default)]
+    add: bool,
 }
 
 /// Grants, replaces or revokes a role's permission on exactly these services.
@@ -216,10 +223,11 @@ struct ServiceGrant {
 #[utoipa::path(put, path = "/v1/role/services", params(OneRole), request_body = ServiceGrant, responses((status = 200, body = AccessChanged)))]
 async fn set_service_rights(
     State(service): State<Service>,
-    Known(caller): Known,
+    Known(mut caller): Known,
     Asked(query): Asked<OneRole>,
     Given(grant): Given<ServiceGrant>,
 ) -> Changed {
+    caller.adds_rights = grant.add;
     let role = query.name;
     let scope = Some(service_scope(
         &grant.namespace,

@@ -348,6 +348,7 @@ async fn simple_clients_call_and_get_codes_for_their_mistakes() {
     let deregister = v1::DeregisterRequest {
         service: service_key(),
         id,
+        signature: None,
     };
     assert!(
         soon(client.deregister(deregister))

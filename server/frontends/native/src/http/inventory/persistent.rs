@@ -138,6 +138,7 @@ async fn delete_persistent_instance(
     let what = What::DeleteInstance(v1::DeregisterRequest {
         service: Some(key),
         id,
+        signature: None,
     });
     apply(&service, &caller, RegistryChange::Decision(what), options).await
 }

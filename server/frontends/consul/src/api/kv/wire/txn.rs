@@ -43,6 +43,7 @@ struct Operation {
     flags: u64,
     index: u64,
     session: String,
+    namespace: String,
 }
 
 /// The operations as the client wrote them, each after its position.
@@ -111,6 +112,12 @@ impl Transaction {
             })?;
             if one.key.is_empty() && !matches!(verb, Verb::GetTree | Verb::DeleteTree) {
                 return Err(reject("needs a Key"));
+            }
+            if !["", quorate_types::DEFAULT_NAMESPACE].contains(&&*one.namespace) {
+                return Err(reject(&format!(
+                    "has a Namespace, but {}",
+                    crate::api::request::KEYS_HAVE_NO_NAMESPACE
+                )));
             }
             let value = STANDARD.decode(std::mem::take(&mut one.value));
             let value = value.map_err(|_| reject("has a Value that is not base64"))?;

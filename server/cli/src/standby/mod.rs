@@ -1,5 +1,9 @@
 //! `quorate standby`: shows, begins and ends the state in which only a mirror writes to a cluster.
 
+mod old_primary;
+
+use std::path::PathBuf;
+
 use clap::{Subcommand, value_parser};
 use futures::future::join_all;
 use quorate::ErrorCode;
@@ -12,6 +16,7 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::standby_lag::Lag;
+use quorate_store::revision_after_recovery;
 
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
@@ -30,10 +35,8 @@ Examples:
       Stop all writes and lease expiry, so that a mirror can catch up with this cluster or write to it
 
 'quorate mirror' keeps a standby up to date. A standby serves reads, watches and the registry, and rejects writes of \
-keys, leases, locks and elections. Promotion does not stop the old primary: make sure that its clients cannot use it.";
-
-/// More revisions than a standby can be behind: a day of 10,000 writes a second.
-const DEFAULT_BUMP: &str = "1000000000";
+keys, leases, locks and elections. A promotion demotes an old primary that this command can reach, and one that \
+reaches its promoted standby demotes itself. Keep clients away from one that does neither.";
 
 #[derive(Debug, Subcommand)]
 pub enum Action {
@@ -42,14 +45,18 @@ pub enum Action {
     /// Make a standby accept writes; its mirror can no longer write, and its leases get their full TTL
     Promote {
         /// Raise the revision by this much, so that fencing tokens keep growing although the standby may be behind
-        #[arg(long, value_name = "COUNT", default_value = DEFAULT_BUMP, value_parser = value_parser!(i64).range(1..1 << 60))]
-        bump_revision: i64,
+        /// [default: up to the time in microseconds]
+        #[arg(long, value_name = "COUNT", value_parser = value_parser!(i64).range(1..1 << 60))]
+        bump_revision: Option<i64>,
         /// Keep the revision, and fail unless it is this one. Only for a source that no longer accepts writes
         #[arg(long, value_name = "REVISION", conflicts_with_all = ["bump_revision", "force"], value_parser = value_parser!(i64).range(1..))]
         at_revision: Option<i64>,
         /// Promote although a copy is incomplete, so that keys are missing or outdated
         #[arg(long)]
         force: bool,
+        /// Root's credentials file for the old primary, if that has a CA of its own
+        #[arg(long, value_name = "FILE")]
+        primary_credentials: Option<PathBuf>,
         #[command(flatten)]
         signing: Signing,
     },
@@ -90,22 +97,39 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
             bump_revision,
             at_revision,
             force,
+            primary_credentials,
             signing,
         } => {
-            let promotion = Promotion {
-                bump: at_revision.map_or(bump_revision, |_| 0),
-                at_revision: at_revision.unwrap_or(0),
-                force,
+            let signature = Some(signing.into());
+            let promotion = |status: &StandbyStatusResponse| {
+                let promotion = Promotion {
+                    bump: at_revision
+                        .map_or_else(|| bump_revision.unwrap_or_else(|| jump(status)), |_| 0),
+                    at_revision: at_revision.unwrap_or(0),
+                    force,
+                };
+                let rejected = |why| {
+                    Failure::new(
+                        Exit::Failed,
+                        format!("not promoted (failed_precondition): {why}"),
+                    )
+                };
+                check(&promotion, status)
+                    .map(|()| promotion)
+                    .map_err(rejected)
             };
-            check(&promotion, &before).map_err(|why| {
-                Failure::new(
-                    Exit::Failed,
-                    format!("not promoted (failed_precondition): {why}"),
-                )
-            })?;
+            // A promotion that is bound to fail must not stop the primary.
+            promotion(&before)?;
+            let demoting = old_primary::demote(
+                &connection,
+                primary_credentials,
+                &server,
+                before,
+                &signature,
+            );
             let call = server.standby_promote(PromoteRequest {
-                promotion: Some(promotion),
-                signature: Some(signing.into()),
+                promotion: Some(promotion(&Box::pin(demoting).await?)?),
+                signature,
             });
             within(&connection, call).await?
         }
@@ -176,6 +200,16 @@ async fn within<T>(
         "no response in time (timeout); 'quorate standby status' shows whether the change was made";
     let response = tokio::time::timeout(connection.request_timeout, Box::pin(call)).await;
     answer(response.map_err(|_| Failure::new(Exit::Unavailable, unknown))?)
+}
+
+/// The bump that leads to the revision of a recovery, so that later restores stay above it too.
+fn jump(status: &StandbyStatusResponse) -> i64 {
+    let state = status.state.clone().unwrap_or_default();
+    let revision = status.header.unwrap_or_default().revision;
+    let newest_known = revision
+        .max(state.copying_revision)
+        .max(state.source_revision);
+    revision_after_recovery(newest_known, status.now_ms) - newest_known
 }
 
 /// Explains why a promotion is not possible. The servers check again when they apply it.

@@ -1,4 +1,6 @@
-//! A running server: starts its parts, reports readiness, and drains.
+//! A running server: starts its parts, and reports readiness.
+
+mod stop;
 
 use quorate_server_backup::Destination;
 use std::convert::Infallible;
@@ -7,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
 use quorate_raft::{ConsensusThread, Peers};
 use quorate_registry::{Planner, Registry, SystemClock};
 use quorate_server_api::connection_limit::ConnectionLimit;
@@ -17,7 +20,7 @@ use quorate_server_config as config;
 use quorate_server_config::{Config, Transport};
 use quorate_server_data_dir::{DataDir, Origin};
 use quorate_server_edge::upstream::Upstream;
-use quorate_server_node::auth::Auth;
+use quorate_server_node::auth::{Auth, Exposure};
 use quorate_server_node::member::Member;
 use quorate_server_node::member::traffic::Traffic;
 use quorate_server_node::peers;
@@ -26,27 +29,23 @@ use quorate_server_node::tasks::{
     alert_delivery, alert_rules, auth_copy, auto_defrag, cluster_version, compaction,
     config_releases, corruption_check, credentials, disk_watch, installation, lease_expiry,
     lock_delays, peer_address, persistent_instances, policy_delivery, quota_alarm, registry_expiry,
-    registry_replication, registry_rights, rollouts, silence_expiry, slot_placement, traffic,
-    v2_upkeep, voter_warning,
+    registry_replication, registry_rights, rollouts, silence_expiry, slot_placement, succession,
+    traffic, v2_upkeep, voter_warning,
 };
 use quorate_server_service::Service;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 
 use super::options::{client_limits, member_options, registry_options};
 use super::ready_file::{Ready, ReadyFile};
-use super::signals::StopSignals;
-use super::{CHORES_WITHIN, advertised, banner, history_check, repair, service_manager, state};
+use super::{advertised, banner, history_check, repair, service_manager, state};
 use crate::listener::client_threads::ClientThreads;
 use crate::listener::{self, Addresses, Listeners, descriptors};
 use crate::{bootstrap, monitoring};
 
 /// Over how long clients spread their return after a drain notice.
 pub(super) const RECONNECT_WITHIN: Duration = Duration::from_secs(2);
-/// How long handing the leadership over may take at the end. It takes a few syncs of the disk.
-const HANDED_OVER_WITHIN: Duration = Duration::from_secs(3);
 
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -56,6 +55,8 @@ pub(super) struct Server {
     auth: Auth,
     /// Cancelled once clients may connect, which under `--secure` is when authentication is enabled.
     secured: CancellationToken,
+    /// Resolves with the reason if the member's settings are unsafe for the state of authentication.
+    exposed: Shared<BoxFuture<'static, String>>,
     admission: Arc<Admission>,
     registry: Registry,
     health: HealthReporter,
@@ -78,6 +79,7 @@ impl Server {
         data_dir: &Arc<DataDir>,
         renewal: Option<credentials::Renewal>,
         destination: Option<Destination>,
+        exposure: Exposure,
     ) -> Result<Self, Failure> {
         let stopping = CancellationToken::new();
         let options = member_options(config, &listeners, &front_ends, data_dir);
@@ -123,6 +125,7 @@ impl Server {
             identity.cluster_id.0,
             &config.auth,
             data_dir.path(),
+            exposure,
         )
         .map_err(|why| Failure::new(Exit::Usage, why))?;
         member.report_issuers_of(&auth);
@@ -143,13 +146,17 @@ impl Server {
                 never = probes => match never {},
             }
         });
-        keepers.spawn(auth_copy::await_copy(
+        keepers.spawn(auth.follow_logouts(member.store().catalog()));
+        let exposed = auth_copy::enforce(
             member.clone(),
             Arc::clone(&admission),
             auth.clone(),
             identity.origin() == Origin::Joined,
             config.auth.is_expected,
-        ));
+        )
+        .boxed()
+        .shared();
+        keepers.spawn(exposed.clone().map(drop));
         keepers.spawn(history_check::save_marks(
             member.clone(),
             Arc::clone(&admission),
@@ -221,6 +228,11 @@ impl Server {
         keepers.spawn(config_releases::run(member.clone()));
         keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(installation::keep(member.clone()));
+        let has_asked_standbys = CancellationToken::new();
+        keepers.spawn(succession::watch(
+            member.clone(),
+            has_asked_standbys.clone(),
+        ));
         keepers.spawn(silence_expiry::expire(member.clone()));
         keepers.spawn(voter_warning::watch(member.clone()));
         let listening = listeners.addresses.peers.clone();
@@ -268,7 +280,8 @@ impl Server {
         let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
         let urls = &member.options().client_urls;
-        let browsers = Arc::new(BrowserPolicy::new(origins, &config.host_whitelist, urls));
+        let browsers = BrowserPolicy::new(origins, &config.host_whitelist, urls);
+        let browsers = Arc::new(browsers.guarding_loopback(config, &auth));
         let connections = descriptors::connections(config.max_connections, config.client_threads);
         let connections = ConnectionLimit::new(connections);
         let monitoring = monitoring::router(
@@ -352,6 +365,8 @@ impl Server {
         }
         let trusted = corruption_check::until_trusted(member.clone(), Arc::clone(&admission));
         let trusted = auth_copy::briefly_after(trusted, auth.clone());
+        let trusted =
+            futures::future::join(trusted, has_asked_standbys.cancelled_owned()).map(drop);
         let accepting = listeners.accept(
             trusted,
             secured.clone(),
@@ -364,6 +379,7 @@ impl Server {
             member,
             auth,
             secured,
+            exposed,
             admission,
             registry,
             health,
@@ -392,6 +408,10 @@ impl Server {
         }
         auth_copy::before_ready(&self.auth).await;
         self.secured.cancelled().await;
+        if self.member.store().is_recovering() && self.member.node().members().len() == 1 {
+            // A watch that opens before the revision jumps would be cancelled.
+            drop(self.member.read_barrier().await);
+        }
         check_advertised(&self.member, config);
         for warning in self
             .member
@@ -442,73 +462,6 @@ impl Server {
         banner::print(config, &addresses.clients, &addresses.peers, &front_ends);
         std::future::pending().await
     }
-
-    /// Returns when the server must drain and stop: at a signal, or when it is no longer a member.
-    pub(super) async fn until_end(
-        &self,
-        mut signals: StopSignals,
-        data_dir: &DataDir,
-    ) -> Result<(), Failure> {
-        tokio::select! {
-            (name, _) = signals.next() => {
-                tracing::info!("{name}, draining");
-                service_manager::notify(service_manager::STOPPING);
-                tokio::spawn(signals.exit_at_next());
-                Ok(())
-            }
-            () = self.member.node().removed() => {
-                let id = data_dir.identity().member_id;
-                tracing::warn!(member = %id, "this member was removed from the cluster and stops permanently");
-                if let Err(error) = data_dir.mark_removed() {
-                    tracing::warn!(%error, "cannot record the removal in the data directory; the next start will learn it from the other members");
-                }
-                Ok(())
-            }
-            why = self.admission.until_rejected() => {
-                // Before the disk is waited for.
-                self.member.node().abort();
-                Err(data_dir.mark_rejected(&why))
-            }
-            fault = self.member.node().fatal() => {
-                // What is on the disk is no longer known. The next start recovers from it.
-                Err(state::failure(data_dir.path(), fault.code(), &fault))
-            }
-            failure = cluster_version::follow(&self.member, data_dir) => Err(failure),
-            doubted = corruption_check::is_doubted(&self.member) => Err(doubted),
-        }
-    }
-
-    /// Shuts down in order: leadership, new connections, waiting requests, requests in flight, and last the log.
-    pub(super) async fn drain(mut self, drain_timeout: Duration) -> Result<(), Failure> {
-        self.member.draining().cancel();
-        set_health(&self.health, ServingStatus::NotServing).await;
-        let handed_over = self.member.node().hand_over();
-        if tokio::time::timeout(HANDED_OVER_WITHIN, handed_over)
-            .await
-            .is_err()
-        {
-            tracing::warn!(
-                "leadership transfer timed out; the other members will hold an election"
-            );
-        }
-        crate::let_leave(&mut self.front_ends).await;
-        self.front_ends.iter_mut().for_each(|one| one.stop());
-        self.accepting.stop().await;
-        self.registry
-            .drain(RECONNECT_WITHIN, "the server is stopping");
-        self.registry.stop();
-        self.stopping.cancel();
-        let threads = self.threads;
-        tokio::task::spawn_blocking(move || threads.join())
-            .await
-            .map_err(|error| Failure::new(Exit::Failed, error))?;
-        self.member
-            .finish_chores(CHORES_WITHIN.min(drain_timeout))
-            .await;
-        self.keepers.shutdown().await;
-        self.member.node().shutdown().await;
-        Ok(())
-    }
 }
 
 /// Warns about this member's published addresses, if others cannot connect to them.
@@ -530,8 +483,4 @@ fn check_advertised(member: &Member, config: &Config) {
     for warning in warnings.into_iter().chain(unnamed) {
         tracing::warn!("{}", config.etcd.spelling.apply(&warning));
     }
-}
-
-async fn set_health(health: &HealthReporter, status: ServingStatus) {
-    health.set_service_status("", status).await;
 }
