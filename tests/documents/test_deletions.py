@@ -1,16 +1,13 @@
 """A deletion names the programs that still listen, and every way back restores the whole document."""
 
 import json
-import os
-import pty
-import subprocess
 
 import pytest
 import quorate
 from canary import FAST
 from documents_support import KEY, QUICK, Fleet, await_listeners, config, failure, key_flags, publish, shown
 from migration_support import Nacos, cluster
-from servers import QUORATE, TIMEOUT
+from servers import typed
 
 SCHEMA = '{"properties": {"limit": {"type": "integer"}}}'
 #: JSON, although the name app.yaml suggests another format.
@@ -41,19 +38,6 @@ def push(server, tmp_path_factory):
     return push
 
 
-def typed(server, answer, *arguments):
-    """Runs a command as an interactive shell does. Returns its exit code and what the terminal has shown."""
-    screen, terminal = pty.openpty()
-    os.write(screen, f"{answer}\n".encode())
-    command = [QUORATE, "config", *arguments, "--endpoints", server.url, "--request-timeout", str(TIMEOUT)]
-    done = subprocess.run(command, stdin=terminal, stdout=terminal, stderr=terminal, process_group=0, timeout=TIMEOUT)
-    os.set_blocking(screen, False)
-    text = os.read(screen, 1 << 16).decode()
-    os.close(screen)
-    os.close(terminal)
-    return done.returncode, text
-
-
 def send(server, method, path, body):
     status, text = server.http(path, json.dumps(body), method=method, headers={"Content-Type": "application/json"})
     return status, json.loads(text)
@@ -81,7 +65,7 @@ def test_a_deletion_names_the_listeners_of_the_document_and_of_its_heirs(server)
             path = f"/v1/configs/base.yaml/actions/{action}"
             status, error = send(server, "POST", path, {"force": True, "fail_if_in_use": True})
             assert status == 409 and named in str(error)
-        code, screen = typed(server, "n", "delete", "base.yaml", "--force")
+        code, screen = typed(server, "n", "config", "delete", "base.yaml", "--force")
         assert code == 1 and named in screen.split("Continue?")[0]
         assert live(server) == {"base.yaml", "cart.yaml"}
 
@@ -89,14 +73,14 @@ def test_a_deletion_names_the_listeners_of_the_document_and_of_its_heirs(server)
             lambda: config(server, "delete", "cart.yaml").stderr,
             lambda: shown(server, "delete", "cart.yaml")["warnings"][0],
             lambda: send(server, "POST", "/v1/configs/cart.yaml/actions/delete", {})[1]["warnings"][0],
-            lambda: typed(server, "y", "delete", "cart.yaml")[1],
-            lambda: typed(server, "n", "delete", "cart.yaml", "--yes")[1],
+            lambda: typed(server, "y", "config", "delete", "cart.yaml")[1],
+            lambda: typed(server, "n", "config", "delete", "cart.yaml", "--yes")[1],
         ):
             assert delete().count("2 listeners (2 of default/cart on ") == 1
             assert live(server) == {"base.yaml"}
             config(server, "revert", "cart.yaml")
     await_listeners(server, "cart.yaml", 0)
-    code, screen = typed(server, "n", "delete", "cart.yaml", "--fail-if-in-use")
+    code, screen = typed(server, "n", "config", "delete", "cart.yaml", "--fail-if-in-use")
     assert code == 0 and "listener" not in screen
 
 
@@ -134,7 +118,7 @@ def test_pruning_names_the_listeners(server, space, push, steps, tmp_path):
         done = push(files, "--prune", "--dry-run", "--fail-if-in-use", check=False)
         assert done.returncode == 8 and "+n: 2" in done.stdout
         (tmp_path / "kept.yaml").write_text("n: 2")
-        assert typed(server, "", "push", tmp_path, "--prune")[0] == 1
+        assert typed(server, "", "config", "push", tmp_path, "--prune")[0] == 1
         assert [one["current"]["version"] for one in shown(server, "list")] == [1, 1, 1]
 
         done = push(files, *flags, "--output", "json")
@@ -237,7 +221,7 @@ def test_a_revert_after_a_rollback_says_that_the_bad_version_is_gone(server, spa
         publish(server, "a.yaml", "n: 3", "--wait")
         roll_back()
         warning = "version 4 was rolled back and is gone already; this revert brings back version 1 in place of"
-        code, screen = typed(server, "n", "revert", "a.yaml")
+        code, screen = typed(server, "n", "config", "revert", "a.yaml")
         assert code == 1 and warning in screen.split("Continue?")[0]
         done = config(server, "revert", "a.yaml", "--wait")
         assert done.stderr.count(warning) == 1 and "version 5 is current" in done.stdout

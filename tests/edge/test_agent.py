@@ -87,7 +87,7 @@ def hosts(module_servers):
         pytest.skip("it needs unprivileged user namespaces")
     member = Host(module_servers, 1)
     other, a, b = (Host(module_servers, number, member) for number in (2, 7, 8))
-    consul = "--listen-consul", "0.0.0.0:8500"
+    consul = "--listen-consul", "0.0.0.0:8500", "--insecure"
     cluster = ",".join(f"{one.ip}=http://{one.ip}:2380" for one in (member, other))
     for one in (member, other):
         flags = f"--name {one.ip} --data-dir {one.ip} --listen-client 0.0.0.0:2379 --listen-peer {one.ip}:2380"
@@ -186,7 +186,7 @@ def test_checks_run_on_the_host_and_the_members_stand_in(hosts):
 @pytest.mark.usefixtures("hosts")
 def test_containers_with_one_address_belong_to_their_hosts_and_a_pools_client_to_none(servers):
     member, bridge = Host(servers, 1), "172.17.0.1"
-    consul = "--listen-consul", "0.0.0.0:8500"
+    consul = "--listen-consul", "0.0.0.0:8500", "--insecure"
     flags = f"--listen-client {member.ip}:2379 --listen-peer {member.ip}:2380"
     member.server = member.start(QUORATE, "serve", *flags.split(), *consul, *FLAGS)
     member.wait()

@@ -66,6 +66,19 @@ def run(*command, stdin="", check=True, timeout=TIMEOUT, **options):
     return done
 
 
+def typed(server, answer, *arguments):
+    """Runs a command as an interactive shell does. Returns its exit code and what the terminal has shown."""
+    screen, terminal = os.openpty()
+    os.write(screen, f"{answer}\n".encode())
+    command = [QUORATE, *arguments, "--endpoints", server.url, "--request-timeout", str(TIMEOUT)]
+    done = subprocess.run(command, stdin=terminal, stdout=terminal, stderr=terminal, process_group=0, timeout=TIMEOUT)
+    os.set_blocking(screen, False)
+    text = os.read(screen, 1 << 16).decode()
+    os.close(screen)
+    os.close(terminal)
+    return done.returncode, text
+
+
 def fetch(url, data=None, method=None, headers=None, context=None):
     """Returns the status and text of an HTTP response, or (None, the error) if there is no response."""
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))

@@ -168,6 +168,12 @@ class Judge:
         rival = self.world.apps[0]
         require(app is rival or not rival.call("lock", app.name), "two holders", app.name)
 
+    def new_token(self, endpoints):
+        """Takes a lock from the command line, so that no application has to release its own."""
+        line = ["lock", "token", *self.world.home.client_flags(endpoints), "--", "printenv", "QUORATE_LOCK_TOKEN"]
+        token = retry("no lock", lambda: self.world.home.offline(*line))
+        self.model.check_rising("fencing token", int(token), strictly=True)
+
     def healthy(self):
         """`doctor` finds no error, and no alert fires on links, backups or expiry."""
 

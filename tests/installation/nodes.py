@@ -29,6 +29,9 @@ class Node(Program):
         super().__init__([], Path(f"{name}.log").absolute())
 
     def start(self, *once):
+        # The changelog's steps, as variables that the last release ignores. A secure installation has no others.
+        consent = "QUORATE_BACKUP_UNENCRYPTED" if self.cluster.credentials else "QUORATE_INSECURE"
+        self.inherited = os.environ | {consent: "true"}
         self.command = [*self.hosts.launcher(self.host), self.cluster.binary, *self.arguments, *once]
         #: Open HTTP connections. New handshakes would take much of the CPU.
         self.idle = collections.defaultdict(list)

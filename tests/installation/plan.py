@@ -32,6 +32,9 @@ def draw(seed, can_upgrade):
         rng.choice(rounds).append(partial)
     rng.choice(rounds).extend(host_fault(rng, seed))
     steps += sum(rounds, [])
+    # By the seed and not drawn, so that the kept seeds keep their plans.
+    variants = {"restore_snapshot": {"twice": seed % 2 == 0}, "promote": {"returns": seed % 3 != 0}}
+    steps = [step | variants.get(step["do"], {}) for step in steps]
     return {"seed": seed, "topology": topology, "steps": [*steps, {"do": "restart_dependents"}]}
 
 

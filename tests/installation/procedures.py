@@ -12,8 +12,6 @@ from apis import CLIENT, expect, request, retry, status_of
 from fault_steps import lose
 from model import require
 
-BUMP = ("--bump-revision", "1e9", "--mark-compacted")
-
 
 def _interrupt(world, judge, apps):
     """These applications may be without a server for longer than their TTLs."""
@@ -79,7 +77,8 @@ def restart_dependents(world, judge):
 
 
 def _disaster(world, judge):
-    """Stops the home, and returns its voters' hosts."""
+    """Stops the home, and returns its voters' hosts. Its last fencing tokens are in no backup."""
+    judge.new_token(world.home.endpoints())
     if world.standby:
         world.mirror.kill()
     lose(world, judge, world.home.members)
@@ -98,7 +97,7 @@ def _recovered(world, judge, hosts=()):
         world.add_standby()
 
 
-def restore_snapshot(world, judge):
+def restore_snapshot(world, judge, twice=False):
     """The changes after the snapshot are lost, also at the nodes that have seen them."""
     model = world.model
     with judge.writing:
@@ -110,7 +109,11 @@ def restore_snapshot(world, judge):
         hosts = _disaster(world, judge)
         model.keys, model.overrides = saved
         model.changing()
-        world.home.restore("backup.db", hosts, *BUMP)
+        world.home.restore("backup.db", hosts)
+        if twice:
+            judge.new_token(world.home.endpoints())
+            lose(world, judge, world.home.members)
+            world.home.restore("backup.db", hosts)
         _recovered(world, judge)
 
 
@@ -131,7 +134,7 @@ def restore_backups(world, judge):
         for member in world.home.voters():
             if member.backups.exists():
                 shutil.copytree(member.backups, gathered, dirs_exist_ok=True)
-        world.home.restore(gathered, hosts, *BUMP)
+        world.home.restore(gathered, hosts)
         _recovered(world, judge)
 
 
@@ -145,7 +148,8 @@ def force_new_cluster(world, judge):
         _recovered(world, judge, [host for host in hosts if host != survivor.host])
 
 
-def promote(world, judge):
+def promote(world, judge, returns=False):
+    """If the old primary `returns`, its supervisor starts it again after the promotion, and no operator helps."""
     home, standby = world.home, world.standby
     if not standby:
         return
@@ -156,11 +160,29 @@ def promote(world, judge):
         judge.hold(world.standby_added + 15 - time.monotonic())
         _disaster(world, judge)
         standby.command("standby promote")
+        if returns:
+            _return_as_former_primary(world, judge)
         standby.members[0].cluster = home
         home.members, standby.members = standby.members, []
         home.copy_credentials()
         _recovered(world, judge)
     _redeploy(world, judge, world.apps[0])
+
+
+def _return_as_former_primary(world, judge):
+    home = world.home
+    for member in home.members:
+        member.start()
+    flags = home.client_flags(home.endpoints())
+
+    def is_demoted():
+        token = home.offline("lock", "former", *flags, "--", "printenv", "QUORATE_LOCK_TOKEN", codes=range(13))
+        require(not token, "former primary grants a lock", token)
+        expect(json.loads(home.offline("standby", "--output", "json", *flags))["state"] == "standby", "it is a primary")
+
+    retry("former primary is not demoted", is_demoted)
+    for member in home.members:
+        member.kill()
 
 
 def rotate_ca(world, judge):

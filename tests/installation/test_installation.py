@@ -29,6 +29,12 @@ def test_a_secure_installation_survives_a_cut_and_a_restore(tmp_path):
     assert result["samples"].keys() == {"sample_view", "sample_key", "watch"}
 
 
+def test_the_seeds_of_make_verify_draw_a_second_restore_and_a_returning_primary():
+    steps = [step for seed in range(2000, 2010) for step in plan.draw(seed, True)["steps"]]
+    assert {"do": "restore_snapshot", "twice": True} in steps
+    assert {"do": "promote", "returns": True} in steps
+
+
 def test_a_plan_shrinks_to_what_makes_it_fail():
     def fails(candidate):
         return candidate["topology"]["secure"] and {"do": "rotate_ca"} in candidate["steps"]

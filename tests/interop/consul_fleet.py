@@ -42,7 +42,7 @@ class NamedHost(Host):
         """Programs use Consul's default address on loopback, and the test uses the host's own."""
         flags = ["--listen-consul", f"127.0.0.1:8500,{self.agent.address}"]
         flags += ["--listen-dns", f"{self.ip}:{DNS_PORT}", "--dns-domain", "consul"]
-        self.edge = self.spawn("edge", QUORATE, "edge", "--join", member.client, *flags)
+        self.edge = self.spawn("edge", QUORATE, "edge", "--join", member.client, "--insecure", *flags)
         self.edge.until("the view is complete", lambda: self.agent.http("catalog/services")[0] == 200)
 
 

@@ -23,6 +23,9 @@ class Host(Servers):
     def address(self):
         return f"{self.ip}:{next(self.ports)}"
 
+    def member(self, kind, *flags, **options):
+        return super().member(kind, *flags, "--insecure", **options)
+
     def spawn(self, name, *command, env=None):
         env = {"no_proxy": "*", "no_grpc_proxy": "10.0.0.0/24"} | (env or {})
         return super().spawn(f"{name}-{next(self.numbers)}", *self.launcher, *command, env=env)

@@ -97,7 +97,7 @@ def test_a_failed_item_returns_to_the_front_after_the_workers_pause(queue, concu
 
 def test_with_backoff_a_failed_item_waits_and_the_worker_goes_on(queue, result):
     queue("put", "backoff", "--lines", stdin="5\n0\n0\n")
-    flags = ["--backoff", "--retry-delay", "1h", "--timeout", 0]
+    flags = ["--retry-delay", "1h", "--timeout", 0]
     assert queue("run", "backoff", *flags, "--", "sh", "-c", "exit $(cat)").returncode == 5
     assert result("status", "backoff").items() >= {"ready": 0, "claimed": 0, "delayed": 1}.items()
 
@@ -129,7 +129,7 @@ def test_a_worker_outlasts_its_timeout_while_a_command_runs_and_signals_all_comm
 def test_a_job_that_loses_its_supervisor_takes_no_other_job_with_it_and_orphans_are_reaped(queue, result, worker):
     script = """item=$(cat)
         if [ $item = brief ]; then sleep 0.1 & echo "brief $!"; else echo "$item $PPID $$"; exec sleep 600; fi"""
-    flags = ["--concurrency", "3", "--backoff", "--retry-delay", "1h"]
+    flags = ["--concurrency", "3", "--retry-delay", "1h"]
     mixed = worker("mixed", "mixed", *flags, "--", "sh", "-c", script)
 
     def pids(item):
