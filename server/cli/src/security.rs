@@ -1,5 +1,7 @@
 //! The flags for TLS and authentication. Secrets come from a prompt, stdin, a file or a variable, never from a flag.
 
+mod packaged;
+
 use std::ffi::OsStr;
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
