@@ -17,11 +17,8 @@ x-member: &member
     ca: {condition: service_completed_successfully}
   environment:
     QUORATE_INITIAL_CLUSTER: quorate-1=quorate-1:2380,quorate-2=quorate-2:2380,quorate-3=quorate-3:2380
-    QUORATE_SECURE: "true"
     QUORATE_CA_CERT_FILE: /run/quorate-ca/ca.pem
     QUORATE_CA_KEY_FILE: /run/quorate-ca/ca-key.pem
-    # For the health check and `docker compose exec`.
-    QUORATE_CREDENTIALS: /var/lib/quorate/root.pem
   restart: unless-stopped
   stop_grace_period: 30s
 

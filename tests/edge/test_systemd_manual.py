@@ -38,7 +38,9 @@ def await_findings(host: Host, member: Program, codes: list[str], *flags: object
 
 def test_the_unchanged_configuration(servers: Servers, tmp_path: Path) -> None:
     host = Host(servers, 1)
-    await_findings(host, start(host, tmp_path / "a", ""), ["single_voter"])
+    member = start(host, tmp_path / "a", "")
+    await_findings(host, member, ["single_voter"], "--credentials", tmp_path / "a/root.pem")
+    assert "requires TLS" in run(*host.enter, QUORATE, "status", "--credentials=", check=False).stderr
 
 
 def test_the_configuration_of_a_cluster(servers: Servers, tmp_path: Path) -> None:

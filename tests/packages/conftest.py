@@ -2,6 +2,7 @@
 
 import os
 import platform
+import re
 import shutil
 from pathlib import Path
 
@@ -19,6 +20,18 @@ def pytest_collection_modifyitems(items):
 @pytest.fixture(scope="session")
 def repository():
     return Path(__file__).resolve().parents[2]
+
+
+@pytest.fixture(scope="session")
+def examples(repository):
+    """Finds the code blocks between a heading and the next one, in a page of docs/operations."""
+
+    def find(page, heading):
+        text = (repository / "docs/operations" / page).read_text()
+        (section,) = re.findall(rf"^##+ {heading}\n(.*?)(?=^##|\Z)", text, re.MULTILINE | re.DOTALL)
+        return re.findall(r"^```\w+\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+
+    return find
 
 
 @pytest.fixture(scope="session")

@@ -1,6 +1,7 @@
 """A stand-in for a container engine: it unpacks the image, and starts it in private namespaces."""
 
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -13,7 +14,10 @@ GATEWAY = "10.89.0.1"
 
 
 class Image:
-    """The archive, read as Docker reads it (by crane) and unpacked as an OCI layout (by umoci)."""
+    """The archive, read as Docker reads it (by crane) and unpacked as an OCI layout (by umoci).
+
+    QUORATE_IMAGE_SERVER names a server to use instead of the x86-64 image's own, such as a debug build.
+    """
 
     def __init__(self, arch, artifact, tool, directory):
         self.archive = artifact(f"quorate-image-*-linux-{arch}.oci.tar")
@@ -30,6 +34,12 @@ class Image:
         (self.root / "proc").mkdir()
         (self.root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\n")
         (self.root / "etc/hosts").write_text("127.0.0.1 localhost\n")
+        if arch == "x86_64" and (server := os.environ.get("QUORATE_IMAGE_SERVER")):
+            shutil.copy(server, self.root / "usr/bin/quorate")
+            # It may need libgcc, and a newer glibc.
+            for library in re.findall(r"\s/(\S+)", subprocess.check_output(["ldd", server], text=True)):
+                (self.root / library).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(f"/{library}", self.root / library)
         self.emulator = []
         if arch == "aarch64":
             qemu = tool("qemu-execve-aarch64")

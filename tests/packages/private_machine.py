@@ -68,5 +68,12 @@ class PrivateMachine:
             [*self._prefix, *command], stdin=subprocess.DEVNULL, env=ENVIRONMENT, text=True, timeout=TIMEOUT
         )
 
+    def fail(self, *command):
+        """Returns the error output of a command that must fail."""
+        process = self.start(*command, stderr=subprocess.PIPE, text=True)
+        errors = process.communicate(timeout=TIMEOUT)[1]
+        assert process.returncode != 0, f"{command} succeeded"
+        return errors
+
     def shell(self, script):
         return self.run("sh", "-ec", script)

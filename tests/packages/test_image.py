@@ -3,13 +3,15 @@
 import contextlib
 import json
 import os
+import re
+import shlex
 import ssl
 import subprocess
 
 import pytest
 from container_engine import Container, Host, Image
 from native import require_arch
-from private_machine import terminate, until_success
+from private_machine import TIMEOUT, terminate, until_success
 
 pytestmark = pytest.mark.full
 
@@ -47,13 +49,112 @@ def test_the_entry_point_serves_as_an_unprivileged_user(arch, architecture, imag
             container.check_health()
         server = container.start_entry_point()
         until_success(container.check_health)
-        host.run(*client, "--endpoints", f"{address}:2379", "put", "greeting", "hello")
+        container.execute("quorate", "--request-timeout", "30", "put", "greeting", "hello")
+        assert "requires TLS" in host.fail(*client, "--endpoints", f"{address}:2379", "get", "greeting")
         # The first name is in /etc/hosts, and the second in DNS.
         for name in ("localhost", "registry"):
             get = ["/usr/bin/quorate", "--request-timeout", "30", "--endpoints", f"{name}:2379", "get", "greeting"]
-            assert container.execute(*get).strip() == "hello"
+            tls = ["--credentials", "/var/lib/quorate/root.pem", "--tls-server-name", "localhost"]
+            assert container.execute(*get, *tls).strip() == "hello"
         assert terminate(server) == 0
     assert (tmp_path / "volume/IDENTITY").stat().st_uid == 65532
+
+
+def test_the_first_steps_of_the_manual_start_a_closed_member(images, client, examples, tmp_path):
+    image = images["x86_64"]
+    (steps,) = examples("containers.md", "One member")
+    load, run, put, issue = steps.splitlines()
+    assert shlex.split(load, comments=True) == ["docker", "load", "-i", f"dist/{image.archive.name}"]
+    # No variable, flag or command changes the image's defaults.
+    started = re.fullmatch(rf"docker run -d --name (\S+) -p (\S+):(\d+) -v \S+:(\S+) {image.tag}", run)
+    name, published, port, volume = started.groups()
+    assert volume in image.config["Volumes"]
+
+    with Host(tmp_path, [f"{published}:{name}:{port}"]) as host, Container(image, tmp_path / "volume") as container:
+        address = f"{host.attach(name, container)}:{port}"
+        container.start_entry_point()
+        until_success(container.check_health)
+        container.execute(*put.removeprefix(f"docker exec {name} ").split())
+        command, file = re.fullmatch(rf"\(umask 077; docker exec {name} (.*) >(\S+)\)", issue).groups()
+        (tmp_path / file).write_text(container.execute(*command.split()))
+
+        as_shop = [*client, "--credentials", tmp_path / file]
+        assert "10.0.0.5:80" in host.run(
+            *as_shop, "register", "shop", "10.0.0.5:80", "--", *as_shop, "instances", "shop"
+        )
+        assert "permission denied" in host.fail(*as_shop, "get", "greeting")
+        trusting = ["--tls-ca", tmp_path / "volume/tls/ca.pem", "--tls-server-name", "localhost"]
+        for request in (["get", "greeting"], ["put", "greeting", "changed"], ["services"]):
+            assert "requires TLS" in host.fail(*client, "--endpoints", address, *request)
+            assert "(unauthenticated)" in host.fail(*client, "--endpoints", address, *trusting, *request)
+        assert container.execute("quorate", "get", "greeting") == "hello\n"
+
+
+def refusal(container, command=None):
+    """The error of a server that rejects its settings."""
+    server = container.start_entry_point(command, stderr=subprocess.PIPE, text=True)
+    errors = server.communicate(timeout=TIMEOUT)[1]
+    assert server.returncode == 2, errors
+    return errors
+
+
+def test_an_open_volume_is_served_only_with_the_variable(images, client, tmp_path):
+    image, volume = images["x86_64"], tmp_path / "volume"
+    with Host(tmp_path) as host:
+
+        def serve_openly(*request):
+            with Container(image, volume, {"QUORATE_INSECURE": "true"}) as container:
+                address = host.attach("registry", container)
+                server = container.start_entry_point()
+                until_success(container.check_health)
+                output = host.run(*client, "--endpoints", f"{address}:2379", *request)
+                assert terminate(server) == 0
+                return output
+
+        serve_openly("put", "greeting", "hello")
+        with Container(image, volume) as container:
+            assert "--insecure (QUORATE_INSECURE=true)" in refusal(container)
+        assert serve_openly("get", "greeting") == "hello\n"
+    assert not (volume / "root.pem").exists()
+
+
+@pytest.mark.parametrize("flag", ["--join=other:2380", "--initial-cluster=default=registry:2380,b=other:2380"])
+def test_a_further_member_without_a_token_or_a_ca_is_told_its_choices(flag, images, tmp_path):
+    with Container(images["x86_64"], tmp_path / "volume") as container:
+        errors = refusal(container, ["serve", "--advertise-peer=registry:2380", flag])
+    assert all(choice in errors for choice in ("quorate token create", "--ca-cert-file", "--insecure")), errors
+
+
+@pytest.mark.parametrize("is_secure", [True, False])
+def test_a_member_and_an_edge_node_join_with_the_settings_of_the_image(is_secure, images, tmp_path):
+    image = images["x86_64"]
+    with Host(tmp_path) as host, contextlib.ExitStack() as stack:
+
+        def start(name, *command):
+            variables = {"QUORATE_NAME": name, "QUORATE_ADVERTISE_CLIENT": f"{name}:2379"}
+            variables |= {} if is_secure else {"QUORATE_INSECURE": "true"}
+            container = stack.enter_context(Container(image, tmp_path / name, variables))
+            host.attach(name, container)
+            container.start_entry_point(list(command))
+            return container
+
+        def join(port, *role):
+            target = first.execute("quorate", "token", "create", *role).strip() if is_secure else f"first:{port}"
+            return f"--join={target}"
+
+        first = start("first", "serve", "--advertise-peer=first:2380")
+        until_success(lambda: first.execute("quorate", "put", "greeting", "hello"))
+        second = start("second", "serve", "--advertise-peer=second:2380", join(2380))
+        until_success(second.check_health)
+        start("edge", "edge", join(2379, "--role=edge"))
+        credentials = ["--credentials=/var/lib/quorate/root.pem"] if is_secure else []
+        get = ["quorate", "get", "greeting", "--endpoints=edge:2379", *credentials]
+        assert until_success(lambda: second.execute(*get)) == "hello\n"
+
+        if not is_secure:
+            with Container(image, tmp_path / "unasked") as container:
+                host.attach("unasked", container)
+                assert "--insecure" in refusal(container, ["edge", join(2379)])
 
 
 def test_the_compose_file_runs_a_secure_cluster_that_keeps_its_data(images, client, repository, tool, tmp_path):

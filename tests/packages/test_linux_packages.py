@@ -1,16 +1,19 @@
 """The deb and the rpm, installed by dpkg and rpm in a throwaway overlay of this machine's root, and their unit."""
 
 import configparser
+import json
 import os
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 from pathlib import Path
 
 import pytest
+from container_engine import Host
 from native import require_arch
-from private_machine import TIMEOUT, PrivateMachine, terminate
+from private_machine import TIMEOUT, PrivateMachine, terminate, until_success
 
 pytestmark = pytest.mark.full
 
@@ -21,6 +24,7 @@ PATTERNS = {"deb": "quorate_*_amd64.deb", "rpm": "quorate-*.x86_64.rpm"}
 # Minimal systems exclude the man pages. A Debian machine's rpm database is empty, so it satisfies no dependency.
 INSTALL = {"deb": "dpkg --force-confold --path-include='*' --install", "rpm": "rpm --upgrade --nodeps"}
 REMOVE = {"deb": "dpkg --remove quorate && dpkg --purge quorate", "rpm": "rpm --erase quorate"}
+AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 each_format = pytest.mark.parametrize("kind", ["deb", "rpm"])
 
 
@@ -70,6 +74,16 @@ class System:
             assert manager.recv(100).split() == [b"READY=1"]
         return server
 
+    def follow(self, steps):
+        """Runs a code block of the manual in /run, as root. Returns the last command's output."""
+        for line in steps.splitlines():
+            if line == "sudo systemctl enable --now quorate":
+                self.shell("systemctl enable quorate")
+                self.start_service()
+            else:
+                output = self.shell(f"cd /run; {line.removeprefix('sudo ')}")
+        return output
+
     def record_systemctl(self):
         """Makes the packages' scripts believe that systemd runs. Returns a function that lists their new requests."""
         self.path("/run/systemd/system").mkdir(parents=True)
@@ -85,11 +99,11 @@ def system(tmp_path):
 
 @pytest.fixture(scope="module")
 def previous_release(artifact, repository, tool, tmp_path_factory):
-    """A directory with packages of a lower version, whose example configuration differs."""
+    """A directory with packages of a lower version, whose example configuration makes an open member."""
     directory = tmp_path_factory.mktemp("previous-release")
     subprocess.run(["dpkg-deb", "--extract", artifact(PATTERNS["deb"]), directory], check=True)
     config = directory / CONFIG[1:]
-    config.write_text(config.read_text() + "# An older example.\n")
+    config.write_text(config.read_text().replace("secure-if-new = true\n", ""))
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(repository)
         from packages.assemble import build, linux_packages, server_files
@@ -133,17 +147,83 @@ def test_an_upgrade_and_a_removal_keep_the_data(kind, system, artifact, previous
     assert system.shell("quorate get greeting --request-timeout 60").strip() == "hello"
 
 
-def test_the_secure_setting_closes_the_service(system, artifact):
-    system.install(artifact(PATTERNS["deb"]))
-    system.path(CONFIG).write_text(system.path(CONFIG).read_text().replace("#secure = true", "secure = true"))
+@each_format
+def test_an_open_member_on_loopback_keeps_running_after_an_upgrade(kind, system, artifact, previous_release):
+    system.install(next(previous_release.glob(PATTERNS[kind])))
     server = system.start_service()
-    as_root = "--credentials /var/lib/quorate/root.pem --request-timeout 60"
-    system.shell(f"quorate put greeting hello {as_root}")
-    assert system.shell(f"quorate token create {as_root}").startswith("quorate-join-")
-    assert system.shell("stat -c '%U %a' /var/lib/quorate/root.pem") == "quorate 600\n"
-    with pytest.raises(subprocess.CalledProcessError):
-        system.shell("quorate get greeting --tls-ca /var/lib/quorate/tls/ca.pem")
+    system.machine.run(*AS_NOBODY, "quorate", "put", "greeting", "hello", "--request-timeout=60")
+    system.install(artifact(PATTERNS[kind]))
+    assert "\nsecure-if-new = true\n" in system.path(CONFIG).read_text()
     assert terminate(server) == 0
+
+    server = system.start_service()
+    for user in ((), AS_NOBODY):
+        assert system.machine.run(*user, "quorate", "get", "greeting", "--request-timeout=60") == "hello\n"
+    assert terminate(server) == 0
+
+    system.shell(f"sed -i s/127.0.0.1:2379/0.0.0.0:2379/ {CONFIG}")
+    assert "--insecure" in system.machine.fail(*system.service_command())
+    system.shell(f"sed -i s/^#insecure/insecure/ {CONFIG}")
+    system.start_service()
+    assert system.shell("quorate get greeting --request-timeout 60") == "hello\n"
+
+
+@each_format
+def test_the_first_steps_of_the_manual_start_a_closed_member(kind, system, artifact, examples):
+    system.install(artifact(PATTERNS[kind]))
+    (steps,) = examples("systemd.md", "Start")
+    system.follow(steps)
+    assert system.shell("quorate get greeting") == "hello\n"
+    assert system.shell("stat -c '%U %a' /var/lib/quorate/root.pem") == "quorate 600\n"
+    assert system.path("/run/shop.pem").stat().st_mode & 0o007 == 0
+    system.shell("quorate register shop 10.0.0.5:80 --credentials /run/shop.pem -- true")
+
+    get = ("quorate", "get", "greeting")
+    assert "run the command with sudo" in system.machine.fail(*AS_NOBODY, *get)
+    assert "(unauthenticated)" in system.machine.fail(*get, "--tls-ca=/var/lib/quorate/tls/ca.pem")
+
+
+@each_format
+def test_the_first_member_of_the_manuals_cluster_rejects_other_machines(kind, system, artifact, examples, tmp_path):
+    system.install(artifact(PATTERNS[kind]))
+    settings, steps, _ = examples("systemd.md", "A cluster")
+    with Host(tmp_path) as other:
+        address = other.attach("a", system.machine)
+        unedited = re.sub(r"(?m)^listen-.*", "", system.path(CONFIG).read_text())
+        system.path(CONFIG).write_text(unedited + settings.replace("10.0.0.1", address))
+        assert system.follow(steps).startswith("quorate-join-")
+
+        shutil.copy(system.path("/usr/bin/quorate"), tmp_path)
+        ca = shutil.copy(system.path("/var/lib/quorate/tls/ca.pem"), tmp_path)
+        put = [tmp_path / "quorate", "put", "greeting", "hello", f"--endpoints={address}:2379"]
+        assert "requires TLS" in other.fail(*put)
+        assert "(unauthenticated)" in other.fail(*put, "--tls-ca", ca)
+        other.run(*put, "--credentials", shutil.copy(system.path("/var/lib/quorate/root.pem"), tmp_path))
+
+
+def test_only_a_command_without_connection_options_acts_as_root(system, artifact):
+    system.install(artifact(PATTERNS["deb"]))
+    server = system.start_service()
+    put = ("quorate", "put", "greeting", "hello")
+    for option in ("--credentials=", "--user=", "--endpoints=http://127.0.0.1:2379", "--backup-endpoints=127.0.0.1:9"):
+        assert "requires TLS" in system.machine.fail(*put, option), option
+    assert "requires TLS" in system.machine.fail("env", "QUORATE_TOKEN=token", *put)
+    # A child process inherits no credentials, but the command line finds them again.
+    assert "root.pem" not in system.shell("quorate lock job -- env")
+    system.machine.run("quorate", "lock", "job", "--", *put)
+
+    # A saved login is for a plaintext server that had this address, and goes to no other.
+    login = {"token": "token", "expires_at_ms": 2**60, "tls": {}}
+    system.path("/run/state/quorate/logins").mkdir(parents=True)
+    system.path("/run/state/quorate/logins/http%3A%2F%2F127.0.0.1%3A2379.json").write_text(json.dumps(login))
+    assert "requires TLS" in system.machine.fail("env", "XDG_STATE_HOME=/run/state", *put)
+    assert terminate(server) == 0
+
+    listen = ("--listen-client=127.0.0.1:2379,127.0.0.1:2479", "--data-dir=/run/open")
+    system.machine.start("quorate", "serve", *listen)
+    until_success(lambda: system.machine.run(*put, "--endpoints=127.0.0.1:2479"))
+    assert "connect with http://" in system.machine.fail(*put)
+    system.machine.run(*put, "--endpoints=http://127.0.0.1:2379")
 
 
 @each_format
@@ -235,7 +315,8 @@ def test_the_sandbox_allows_what_the_server_does(system, artifact):
     system.shell("""
         export QUORATE_REQUEST_TIMEOUT=60
         quorate put greeting hello; quorate snapshot save /run/backup.db; quorate defrag; quorate status
-        quorate register web 127.0.0.1:80 -- true; curl -sf --noproxy '*' http://127.0.0.1:2379/metrics
+        quorate register web 127.0.0.1:80 -- true
+        curl -sf --noproxy '*' --cacert /var/lib/quorate/tls/ca.pem https://127.0.0.1:2379/metrics
         quorate member add localhost:2480 --learner
     """)
     assert terminate(server) == 0

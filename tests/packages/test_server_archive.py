@@ -40,7 +40,7 @@ def test_the_archive_has_what_an_installation_needs(unpacked, repository):
         assert text in (unpacked / name).read_text(), name
 
 
-def test_the_example_configuration_starts_a_server(unpacked, user_environment, tmp_path):
+def test_the_example_configuration_starts_a_secure_server(unpacked, user_environment, tmp_path):
     quorate = unpacked / "bin/quorate"
     serve = [quorate, "serve", "--config", unpacked / "etc/quorate/quorate.toml", "--data-dir", tmp_path / "data"]
     serve += ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0", "--ready-file", tmp_path / "ready"]
@@ -52,6 +52,8 @@ def test_the_example_configuration_starts_a_server(unpacked, user_environment, t
             assert manager.recv(100).split() == [b"READY=1"]
             (address,) = json.loads((tmp_path / "ready").read_text())["client"]
             client = [quorate, "--endpoints", address, "--request-timeout", "60"]
+            assert subprocess.run([*client, "put", "greeting", "hello"], env=user_environment).returncode != 0
+            client += ["--credentials", tmp_path / "data/root.pem"]
             subprocess.run([*client, "put", "greeting", "hello"], env=user_environment, check=True)
             assert subprocess.check_output([*client, "get", "greeting"], env=user_environment).strip() == b"hello"
             server.terminate()
