@@ -2,6 +2,7 @@
 stand-in of kubelet.py. Everything in it ends with the first process of its PID namespace."""
 
 import base64
+import contextlib
 import json
 import re
 import shutil
@@ -186,6 +187,29 @@ class Release:
         if (self.files / credentials).exists():
             flags += ["--credentials", self.files / credentials, "--tls-server-name", self.server_name]
         return self.kubernetes.check(self.kubernetes.server, *arguments, *flags)
+
+    def execute(self, pod: str, *command: str) -> str:
+        """Runs a command as `kubectl exec` does: in the namespaces, the root and the environment of a pod's server."""
+        address = f"://{pod}.quorate-headless.{self.namespace}.".encode()
+        for process in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                is_own = (process / "exe").samefile(self.kubernetes.server)
+                is_server = is_own and (process / "cmdline").read_bytes().startswith(b"/usr/bin/quorate\0serve")
+                if is_server and address in (variables := (process / "environ").read_bytes()):
+                    break
+        else:
+            raise AssertionError(f"{pod} runs no server")
+        environment = dict(entry.split("=", 1) for entry in variables.decode().split("\0") if entry)
+        enter = [
+            "nsenter",
+            f"--target={process.name}",
+            "--user",
+            "--net",
+            "--mount",
+            "--root",
+            "--preserve-credentials",
+        ]
+        return subprocess.check_output([*enter, *command], env=environment, text=True, timeout=TIMEOUT)
 
     def rows(self, *arguments):
         return {row["name"]: row for row in json.loads(self.quorate(*arguments, "--output", "json"))}

@@ -1,14 +1,11 @@
 """A member with the chart's arguments and environment, in the image's file system, backs up to SeaweedFS over TLS.
 
-Both run in a network namespace that has only loopback. QUORATE_IMAGE_SERVER names a server to use instead of the
-image's own, such as a debug build.
+Both run in a network namespace that has only loopback.
 """
 
 import base64
 import json
-import os
 import re
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -16,6 +13,7 @@ from typing import Any
 
 import pytest
 import yaml
+from archives import AGE_KEYS
 from container_engine import Container, Image
 from kubelet import expand
 from native import run
@@ -26,6 +24,7 @@ pytestmark = pytest.mark.full
 
 BUNDLE = "etc/ssl/certs/ca-certificates.crt"
 KEY, SECRET = "backup", "s3cret/with+signs"
+PUBLIC_KEY, PRIVATE_KEY = next(iter(AGE_KEYS.items()))
 FIELDS = {"metadata.name": "quorate-0", "metadata.labels['topology.kubernetes.io/zone']": "a"}
 Values = dict[str, Any]
 Finder = Callable[[str], Path]
@@ -129,19 +128,15 @@ class Member:
             return re.findall(r"<Key>(quorate/[^/<]*\.db)</Key>", self.storage.request(self.container, "GET"))
 
         backup = until("the bucket has a backup", backups, TIMEOUT)[0]
-        self.quorate("snapshot", "restore", f"s3://ops/{backup}", "--data-dir", "/run/quorate/restored")
+        (self.directory / "run/backup.key").write_text(PRIVATE_KEY)
+        flags = ["--data-dir", "/run/quorate/restored", "--identity", "/run/quorate/backup.key"]
+        self.quorate("snapshot", "restore", f"s3://ops/{backup}", *flags)
         assert terminate(server) == 0
 
 
 @pytest.fixture
 def member(artifact: Finder, tool: Finder, servers: Servers, tmp_path: Path) -> Iterator[Member]:
     image = Image("x86_64", artifact, tool, tmp_path)
-    if server := os.environ.get("QUORATE_IMAGE_SERVER"):
-        shutil.copy(server, image.root / "usr/bin/quorate")
-        # It may need libgcc, and a newer glibc.
-        for library in re.findall(r"\s/(\S+)", run("ldd", server)):
-            (image.root / library).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(f"/{library}", image.root / library)
     helm = [tool("helm"), "template", "quorate", artifact("quorate-chart-*.tgz"), "--namespace=ops", "--values=-"]
     with Container(image, tmp_path / "volume") as container:
         member = Member(image, container, Storage(tmp_path / "s3", tool("weed"), servers), helm, tmp_path)
@@ -156,6 +151,8 @@ def values(member: Member, repository: Path) -> Values:
     manual = (repository / "docs/operations/kubernetes.md").read_text()
     values = yaml.safe_load(re.findall(r"```yaml\n([^`]*backup-to[^`]*)```", manual)[0])
     values["voters"]["replicas"] = 1
+    assert values["voters"]["config"]["backup-encrypt-to"] == "age1..."
+    values["voters"]["config"]["backup-encrypt-to"] = PUBLIC_KEY
     values["voters"]["extraEnv"].append({"name": "AWS_ENDPOINT_URL", "value": member.storage.url})
     return values
 

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -177,6 +178,11 @@ def test_the_archive_passes_lint_and_has_the_version_and_licence(chart, tool):
         ("replicas=5", "'replicas' not allowed"),
         ("config.initial-cluster=a=b:1", "/config/initial-cluster"),
         ("config.secure=false", "/config/secure"),
+        ("config.backup-to=/a", "set voters.config.backup-encrypt-to"),
+        ("voters.config.backup-to=/a,config.backup-unencrypted=false", "voters.config.backup-unencrypted=true"),
+        ("voters.extraArgs={--backup-to=/a}", "set voters.config.backup-encrypt-to"),
+        ("extraEnv[0].name=QUORATE_BACKUP_TO,extraEnv[0].value=/a", "set voters.config.backup-encrypt-to"),
+        ("config.backup-to=/a,voters.config.backup-encrypt-to=a,data.replicas=1", "set data.config.backup-encrypt-to"),
         ("secure.enabled=false,secure.caSecret=own", "no effect"),
         ("data.replicas=64,session.replicas=64", "127 or fewer"),
         ("voters.data=false", "no member would hold"),
@@ -212,6 +218,54 @@ def test_values_that_cannot_work_are_rejected(chart, tool, values, error):
     result = subprocess.run([tool("helm"), "template", chart, "--set", values], capture_output=True, text=True)
     assert result.returncode != 0
     assert error in result.stderr
+
+
+def pod_specs(chart, tool, values):
+    """The pod of each StatefulSet and Deployment."""
+    rendered = subprocess.check_output([tool("helm"), "template", chart, "--values=-"], input=values, text=True)
+    workloads = [found for found in yaml.safe_load_all(rendered) if found["kind"] in ("StatefulSet", "Deployment")]
+    return [workload["spec"]["template"]["spec"] for workload in workloads]
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        "config: {backup-to: /a, backup-encrypt-to: [age1a, age1b]}",
+        "config: {backup-to: /a, backup-unencrypted: true}",
+        "{config: {backup-to: /a}, voters: {extraArgs: [--backup-unencrypted]}}",
+        "{config: {backup-to: /a}, extraEnv: [{name: QUORATE_BACKUP_ENCRYPT_TO, valueFrom: {secretKeyRef: {key: a}}}]}",
+        "{config: {backup-to: /a}, secure: {enabled: false}}",
+    ],
+)
+def test_backups_that_are_encrypted_declined_or_of_an_open_release_are_accepted(chart, tool, values):
+    assert pod_specs(chart, tool, values)
+
+
+@pytest.mark.parametrize(
+    "own", [{}, {"config": {"insecure": True}}, {"extraEnv": [{"name": "QUORATE_INSECURE", "value": "true"}]}]
+)
+def test_only_the_servers_of_a_plaintext_release_are_insecure(chart, tool, own):
+    def settings(values):
+        pods = pod_specs(chart, tool, json.dumps(values | {"data": {"replicas": 1}, "session": {"replicas": 1}}))
+        environments = [pod["containers"][0]["env"] for pod in pods]
+        return [[entry["value"] for entry in env if entry["name"] == "QUORATE_INSECURE"] for env in environments]
+
+    assert settings({"secure": {"enabled": False}, "edge": {"enabled": True, **own}, **own}) == [["true"]] * 4
+    assert settings({"edge": {"enabled": True, "tokenSecret": "edge"}}) == [[]] * 4
+
+
+@pytest.mark.parametrize(
+    ("bump", "flags"),
+    [
+        ("", []),
+        ("bumpRevision: null", []),
+        ("bumpRevision: 0", ["--bump-revision=0"]),
+        ("bumpRevision: 1000000000", ["--bump-revision=1000000000", "--mark-compacted"]),
+    ],
+)
+def test_a_restore_gets_only_an_explicit_bump(chart, tool, bump, flags):
+    (pod,) = [pod for pod in pod_specs(chart, tool, f"restore: {{from: /a, {bump}}}") if "initContainers" in pod]
+    assert [flag for flag in pod["initContainers"][0]["args"] if re.match("--bump|--mark", flag)] == flags
 
 
 def test_the_api_server_accepts_every_field(kubernetes, chart):
@@ -280,6 +334,31 @@ def test_an_upgrade_adds_a_service_account_and_a_rollback_removes_it(release):
     voters = release.kubernetes.api(f"/apis/apps/v1/namespaces/{release.namespace}/statefulsets/quorate")
     assert "serviceAccountName" not in voters["spec"]["template"]["spec"]
     assert release.settle(1) == members
+
+
+def test_the_first_steps_of_the_manual_start_a_closed_cluster(release, examples):
+    values, steps = examples("kubernetes.md", "Install")
+    (release.files / "quorate.yaml").write_text(values)
+    install, status = steps.splitlines()
+    paths = {"dist/quorate-chart-*.tgz": release.chart, "quorate.yaml": release.files / "quorate.yaml"}
+    release.helm(*(paths.get(word, word) for word in install.removeprefix("helm ").split()))
+
+    def execute(line):
+        pod, command = re.search(r"kubectl exec (\S+) -- ([^>]*)", line).groups()
+        return release.execute(pod, *command.split())
+
+    members = execute(status)
+    assert all(name in members for name in VOTERS)
+    (access,) = examples("kubernetes.md", "Give a service access")
+    (release.files / "shop.pem").write_text(execute(access.splitlines()[0]))
+    release.quorate("services", credentials="shop.pem")
+
+    ca = release.save_secret("quorate-ca")["tls.crt"]
+    for pod in VOTERS:
+        put = [release.kubernetes.server, "put", "key", "value", "--endpoints", release.address(pod)]
+        assert "requires TLS" in release.kubernetes.run(*put).stderr
+        trusting = ["--tls-ca", ca, "--tls-server-name", release.server_name]
+        assert "(unauthenticated)" in release.kubernetes.run(*put, *trusting).stderr
 
 
 def test_a_default_release_is_closed_and_its_notes_give_a_service_access(release):
@@ -685,6 +764,7 @@ def test_encrypted_backups_restore_once_and_the_values_may_stay(release: Release
     lose_cluster(release)
 
     # Without the key, no cluster begins.
+    lost_at_us = time.time_ns() // 1000
     restore = f"restore.from=/backups,restore.toRevision={target},restore.identitySecret=key"
     release.install(f"voters.replicas=3,autoRepair=true,{BACKUP_VOLUME},{restore}")
     release.until_logged("quorate-0", "cannot use --identity", times=2)
@@ -692,7 +772,7 @@ def test_encrypted_backups_restore_once_and_the_values_may_stay(release: Release
     release.kubectl("create", "secret", "generic", "key", f"--from-literal=backup.key={private}")
     members = release.settle(3)
     assert_data(release)
-    assert revision(release) == target + 1_000_000_000
+    assert revision(release) >= lost_at_us
     release.quorate("put", "later", "write")
 
     # The first pod loses its volume at a time when no other can object.

@@ -11,7 +11,8 @@ imagePullSecrets: []
 
 # TLS for clients, mutual TLS between members, and authentication.
 secure:
-  # Without it, whoever reaches a pod can read and change everything. It cannot change after the installation.
+  # Without it, the servers run with --insecure: whoever reaches a pod can read and change everything. It cannot change
+  # after the installation.
   enabled: true
   # A Secret with a CA's certificate in tls.crt and its key in tls.key. Empty: the chart generates one and keeps it.
   caSecret: ""
@@ -19,6 +20,7 @@ secure:
   extraNames: []
 
 # Settings of `quorate serve` for all members, by the name of the flag. A group's `config` overrides them.
+# With secure.enabled, `backup-to` needs `backup-encrypt-to`, or `backup-unencrypted: true`.
 config:
   auto-compaction-retention: 1h
 
@@ -36,8 +38,9 @@ restore:
   clusterId: ""
   # For encrypted backups, a Secret with the private key in backup.key.
   identitySecret: ""
-  # Added to the revision, so that fencing tokens do not go back. The history is then compacted. 0 does neither.
-  bumpRevision: 1000000000
+  # null: the revision rises to the time in microseconds, so that no fencing token repeats, and the history is compacted.
+  # A number is added instead; 0 makes an exact copy, which issues tokens again.
+  bumpRevision: null
   # More flags of `quorate snapshot restore`, such as --skip-hash-check.
   extraArgs: []
 

@@ -57,6 +57,19 @@ topologySpreadConstraints:
 {{- end }}
 {{- end -}}
 
+{{/*
+The variable with which a server of a plaintext release may listen on the pod's address, unless the values set it
+themselves. Takes (list $ CONFIG EXTRA_ENV).
+*/}}
+{{- define "quorate.insecure" -}}
+{{- $isSet := hasKey (index . 1) "insecure" -}}
+{{- range last . }}{{ if eq .name "QUORATE_INSECURE" }}{{ $isSet = true }}{{ end }}{{ end -}}
+{{- if not (or (first .).Values.secure.enabled $isSet) -}}
+- name: QUORATE_INSECURE
+  value: "true"
+{{- end -}}
+{{- end -}}
+
 {{/* The entries of `env` for a list of variables, of which the last of each name counts. */}}
 {{- define "quorate.extraEnv" -}}
 {{- $last := dict -}}
@@ -139,6 +152,7 @@ initContainers:
 {{- end -}}
 {{- $config := mergeOverwrite (deepCopy ($values.config | default dict)) ($own.config | default dict) -}}
 {{- if and $values.autoRepair (not (hasKey $config "auto-repair")) }}{{ $_ := set $config "auto-repair" true }}{{ end -}}
+{{- $extraEnv := concat ($values.extraEnv | default list) ($own.extraEnv | default list) -}}
 {{- $restores := and (eq $group "voters") ($values.restore).from -}}
 metadata:
   labels:
@@ -214,8 +228,11 @@ spec:
         - name: QUORATE_CREDENTIALS
           value: /var/lib/quorate/root.pem
         {{- end }}
+        {{- with include "quorate.insecure" (list $root $config $extraEnv) }}
+        {{- nindent 8 . }}
+        {{- end }}
         {{- include "quorate.settings" $config | trim | nindent 8 }}
-        {{- with concat ($values.extraEnv | default list) ($own.extraEnv | default list) }}
+        {{- with $extraEnv }}
         {{- include "quorate.extraEnv" . | trim | nindent 8 }}
         {{- end }}
       {{- with concat ($values.envFrom | default list) ($own.envFrom | default list) }}

@@ -19,9 +19,10 @@ args:
   - --peer-ca-cert-file=/run/quorate-ca/tls.crt
   - --peer-ca-key-file=/run/quorate-ca/tls.key
   {{- end }}
-  {{- /* The default is repeated here for `helm upgrade --reuse-values`. */}}
-  {{- with dig "bumpRevision" 1000000000 $restore }}
-  - --bump-revision={{ include "quorate.text" . }}
+  {{- if not (kindIs "invalid" $restore.bumpRevision) }}
+  - --bump-revision={{ include "quorate.text" $restore.bumpRevision }}
+  {{- end }}
+  {{- if $restore.bumpRevision }}
   - --mark-compacted
   {{- end }}
   {{- range $flag, $value := dict "to-revision" $restore.toRevision "to-time" $restore.toTime "cluster-id" $restore.clusterId }}

@@ -18,6 +18,24 @@
 {{- if and .Values.secure.caSecret (not .Values.secure.enabled) }}
   {{- fail "secure.caSecret has no effect without secure.enabled; set both or neither" }}
 {{- end }}
+{{- /* A secure member does not start with backups that it may neither encrypt nor leave unencrypted. */}}
+{{- range $group := list "voters" "data" "session" }}
+  {{- if and $.Values.secure.enabled (get $.Values $group).replicas }}
+    {{- $container := first (include "quorate.pod" (list $ $group) | fromYaml).spec.containers }}
+    {{- $given := dict }}
+    {{- range $container.env }}
+      {{- if or .valueFrom (not (has (.value | default "") (list "" "false"))) }}
+        {{- $_ := set $given (trimPrefix "QUORATE_" .name | lower | replace "_" "-") true }}
+      {{- end }}
+    {{- end }}
+    {{- range $container.args }}
+      {{- $_ := set $given (trimPrefix "--" . | splitList "=" | first) (not (hasSuffix "=false" .)) }}
+    {{- end }}
+    {{- if and (get $given "backup-to") (not (or (get $given "backup-encrypt-to") (get $given "backup-unencrypted"))) }}
+      {{- fail (printf "whoever reads a backup could act as root of this cluster; set %s.config.backup-encrypt-to to a public key from age-keygen. To accept the risk, set %s.config.backup-unencrypted=true" $group $group) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- with .Values.restore }}
   {{- if and (not .from) (or .toRevision .toTime .clusterId .identitySecret .extraArgs) }}
     {{- fail "restore.from is empty, so nothing would be restored; set it, or remove the other values under restore" }}

@@ -100,6 +100,9 @@ spec:
             - name: QUORATE_JOIN
               value: {{ include "quorate.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:2379
             {{- end }}
+            {{- with include "quorate.insecure" (list . $config $edge.extraEnv) }}
+            {{- nindent 12 . }}
+            {{- end }}
             {{- include "quorate.settings" $config | trim | nindent 12 }}
             {{- with $edge.extraEnv }}
             {{- include "quorate.extraEnv" . | trim | nindent 12 }}
