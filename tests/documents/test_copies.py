@@ -49,7 +49,7 @@ def test_a_restart_a_restore_and_a_standby_keep_a_release_and_need_the_key_for_s
         chosen = fleet.having(2)
     run(QUORATE, "mirror", "--from", primary.url, "--to", standby.url, "--once", "--request-timeout", TIMEOUT)
     assert "standby" in failure(config(standby, "abort", "app.yaml", check=False))[1]
-    cli(standby, "standby", "promote")
+    cli(standby, "standby", "promote", "--yes")
     cli(primary, "snapshot", "save", tmp_path / "backup.db")
     run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
     assert "key-file" in failure(config(restored.start().wait(), "get", "app.yaml", "--effective", check=False))[1]

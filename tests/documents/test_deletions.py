@@ -67,11 +67,12 @@ def test_a_deletion_names_the_listeners_of_the_document_and_of_its_heirs(server)
             assert status == 409 and named in str(error)
         code, screen = typed(server, "n", "config", "delete", "base.yaml", "--force")
         assert code == 1 and named in screen.split("Continue?")[0]
+        assert failure(config(server, "delete", "cart.yaml", check=False))[0] == 8
         assert live(server) == {"base.yaml", "cart.yaml"}
 
         for delete in (
-            lambda: config(server, "delete", "cart.yaml").stderr,
-            lambda: shown(server, "delete", "cart.yaml")["warnings"][0],
+            lambda: config(server, "delete", "cart.yaml", "--yes").stderr,
+            lambda: shown(server, "delete", "cart.yaml", "--yes")["warnings"][0],
             lambda: send(server, "POST", "/v1/configs/cart.yaml/actions/delete", {})[1]["warnings"][0],
             lambda: typed(server, "y", "config", "delete", "cart.yaml")[1],
             lambda: typed(server, "n", "config", "delete", "cart.yaml", "--yes")[1],
@@ -121,7 +122,7 @@ def test_pruning_names_the_listeners(server, space, push, steps, tmp_path):
         assert typed(server, "", "config", "push", tmp_path, "--prune")[0] == 1
         assert [one["current"]["version"] for one in shown(server, "list")] == [1, 1, 1]
 
-        done = push(files, *flags, "--output", "json")
+        done = push(files, *flags, "--yes", "--output", "json")
         assert f"{space}/used.yaml: it still has 1 listener" in done.stderr and "unused" not in done.stderr
         changes = [json.loads(line) for line in done.stdout.splitlines()]
         assert [one["name"] for one in changes if one.get("warnings")] == ["used.yaml"]
@@ -159,7 +160,7 @@ def test_every_way_back_restores_the_whole_document(server, space, push, whole):
         lambda: publish(server, "app.yaml", CONTENT, "--if-version", 0),
         lambda: config(server, "publish", "--name", "app.yaml"),
         lambda: send(server, "PUT", path.format(""), {"content": CONTENT}),
-        lambda: push(files),
+        lambda: push(files, "--yes"),
         through_a_draft,
     ):
         config(server, "delete", "app.yaml")
@@ -167,20 +168,20 @@ def test_every_way_back_restores_the_whole_document(server, space, push, whole):
         assert whole() == before
 
     # The heir's name comes before that of its parent.
-    push({"other.yaml": "n: 1"}, "--prune")
-    assert "gets back the schema and parents and secrets and format json" in push(files, "--prune").stderr
+    push({"other.yaml": "n: 1"}, "--prune", "--yes")
+    assert "gets back the schema and parents and secrets and format json" in push(files, "--prune", "--yes").stderr
     assert whole() == before
 
 
 def test_a_push_that_fails_or_is_replaced_leaves_the_pruned_document_whole(server, space, push, whole):
-    before, held = whole(), ("--prune", "--steps", 50, "--hold", "1h")
+    before, held = whole(), ("--prune", "--yes", "--steps", 50, "--hold", "1h")
     push({"other.yaml": "n: 1"})
     server.http(f"/v1/configs/other.yaml/content?namespace={space}&listener=web-1")
     assert "when the release succeeds" in push({"other.yaml": "n: 2"}, *held).stdout
     config(server, "abort", "other.yaml")
     assert whole() == before
     push({"other.yaml": "n: 3"}, *held)
-    push({"other.yaml": "n: 1", "app.yaml": CONTENT, "base.json": '{"pool": 2}'}, "--prune")
+    push({"other.yaml": "n: 1", "app.yaml": CONTENT, "base.json": '{"pool": 2}'}, "--prune", "--yes")
     assert whole() == before
 
 
@@ -197,7 +198,7 @@ def test_a_new_content_under_a_deleted_name_starts_anew_unless_it_needs_the_form
 
     config(server, "delete", "app.yaml")
     assert "want integer" in failure(publish(server, "app.yaml", CONTENT.replace("1", '"x"'), check=False))[1]
-    assert "this push deletes a parent" in push({"app.yaml": CONTENT}, "--prune").stderr
+    assert "this push deletes a parent" in push({"app.yaml": CONTENT}, "--prune", "--yes").stderr
     assert whole().items() >= {"inherits": [], "schema": SCHEMA, "secrets": ["password"]}.items()
     config(server, "delete", "app.yaml", "--purge")
     assert publish(server, "app.yaml", "limit: many").stderr == ""
@@ -223,7 +224,7 @@ def test_a_revert_after_a_rollback_says_that_the_bad_version_is_gone(server, spa
         warning = "version 4 was rolled back and is gone already; this revert brings back version 1 in place of"
         code, screen = typed(server, "n", "config", "revert", "a.yaml")
         assert code == 1 and warning in screen.split("Continue?")[0]
-        done = config(server, "revert", "a.yaml", "--wait")
+        done = config(server, "revert", "a.yaml", "--wait", "--yes")
         assert done.stderr.count(warning) == 1 and "version 5 is current" in done.stdout
         roll_back()
         _, document = send(server, "POST", f"/v1/configs/a.yaml/actions/revert?namespace={space}", {})

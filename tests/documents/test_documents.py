@@ -38,7 +38,7 @@ def test_versions_keep_their_bytes_and_authors_through_a_compaction_and_a_deleti
     with quorate.Client(server.client, namespace="shop") as client, client.config("a.yaml", document=True) as live:
         config(server, "revert", "shop/a.yaml", "--wait")
         assert (live["limit"], live.snapshot().revision) == (b"10", 3)
-        config(server, "delete", "shop/a.yaml")
+        config(server, "delete", "shop/a.yaml", "--yes")
         until("the values are stale", lambda: live.freshness.state == "stale")
         assert live["limit"] == b"10" and "is deleted" in str(live.freshness.error)
         with pytest.raises(quorate.NotFoundError):

@@ -79,10 +79,10 @@ def test_a_pushed_file_has_keys_and_a_text_stays_a_text(servers, tmp_path):
     (directory := tmp_path / "files").mkdir()
     (directory / "text.env").write_text("source other\n")
     (directory / "new.env").write_text("source other\n")
-    assert "new.env: line 1" in failure(config(server, "push", directory, check=False))[1]
+    assert "new.env: line 1" in failure(config(server, "push", directory, "--yes", check=False))[1]
 
     (directory / "new.env").write_text("B=2\n")
-    config(server, "push", directory)
+    config(server, "push", directory, "--yes")
     assert (values(server, "text.env"), values(server, "new.env")) == ({"content": "source other\n"}, {"B": "2"})
     config(server, "publish", directory / "new.env", "--name", "text.env")
     assert values(server, "text.env") == {"content": "B=2\n"}

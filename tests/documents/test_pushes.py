@@ -180,7 +180,7 @@ def test_a_push_follows_the_links_inside_its_directory_and_prunes_nothing_below_
         (volume / name).symlink_to(target)
     publish(server, "default/out/c.yaml", "n: 2")
     publish(server, "outdated.yaml", "n: 1")
-    warnings = config(server, "push", volume, "--prune").stderr.splitlines()
+    warnings = config(server, "push", volume, "--prune", "--yes").stderr.splitlines()
     assert {line.split()[2] for line in warnings if "skipped" in line} == {
         "out,",
         "x/up,",

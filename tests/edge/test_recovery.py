@@ -88,17 +88,24 @@ def test_it_follows_a_promotion_to_another_ca_and_does_not_go_back(servers, tmp_
     assert running.wait().http("/readyz", context=tls(west.root))[0] == 200
 
 
-def test_it_leaves_a_working_primary_only_when_that_is_demoted_and_follows_the_way_back(servers):
+def test_it_does_not_leave_a_working_primary_for_a_clone_at_its_standbys_address(servers, tmp_path):
     east, west = (servers.start("serve", *FLAGS) for _ in range(2))
     run(QUORATE, "mirror", "--from", east.url, "--to", west.url, "--once", "--announce")
-    west.quorate("standby", "promote")
+    east.quorate("snapshot", "save", tmp_path / "backup.db")
+    restore(west, tmp_path / "backup.db")
     node = edge(servers, east)
     node.until("it warns", lambda: "standby forget" in node.output())
     east.kill()
     node.until("it is cut off for a while", lambda: (json.loads(node.http("/edge")[1])["cut_off_ms"] or 0) > 1500)
     east.start().wait()
     assert node.ready()["cluster_id"] == east.ready()["cluster_id"]
-    east.quorate("standby", "demote")
+
+
+def test_it_follows_a_switch_over_and_the_way_back(servers):
+    east, west = (servers.start("serve", *FLAGS) for _ in range(2))
+    run(QUORATE, "mirror", "--from", east.url, "--to", west.url, "--once", "--announce")
+    node = edge(servers, east)
+    west.quorate("standby", "promote")
     follows(node, west)
 
     west.quorate("standby", "demote")

@@ -60,7 +60,7 @@ def test_a_copy_of_a_secure_cluster(servers, tmp_path):
     link_secret = base64.urlsafe_b64decode(link_token.removeprefix("quorate-link-") + "==")[10:42]
     files = b"".join(path.read_bytes() for path in copy.first.data.rglob("*") if path.is_file())
     assert all(secret in snapshot.read_bytes() and secret not in files for secret in (ca_key, link_secret))
-    copy.first.command += ["--staging-allow", "backups"]
+    copy.first.command += ["--staging-allow", "backups", "--backup-unencrypted"]
     copy.first.start().until("it has a backup", lambda: list(tmp_path.glob("backups/*.db")))
     copy.first.stop()
     copy.first.command += ca

@@ -80,9 +80,10 @@ def status(file, *flags):
 
 
 def restore_quorate(servers, file, *flags, kind="serve"):
-    """Starts a server on the result of `quorate snapshot restore`."""
+    """Starts a server on an exact copy from `quorate snapshot restore`, unless the flags give a bump."""
     server = servers.member(kind)
-    run(QUORATE, "snapshot", "restore", file, "--data-dir", server.data, *flags)
+    exact = [] if any("--bump-revision" in str(flag) for flag in flags) else ["--bump-revision", 0]
+    run(QUORATE, "snapshot", "restore", file, "--data-dir", server.data, *exact, *flags)
     return server.start().wait()
 
 

@@ -38,7 +38,7 @@ def test_the_newest_backups_are_kept_and_one_restores(servers, tmp_path):
 
 
 def test_the_first_backup_of_a_secure_cluster_restores_as_secure(servers, tmp_path):
-    original = servers.member("serve", "--secure", "--backup-to", tmp_path / "backups").start()
+    original = servers.member("serve", "--secure", "--backup-unencrypted", "--backup-to", tmp_path / "backups").start()
     first = original.until("a backup is stored", lambda: min(tmp_path.glob("backups/*.db"), default=None))
     restored = servers.member("serve")
     run(QUORATE, "snapshot", "restore", first, "--data-dir", restored.data)

@@ -110,9 +110,11 @@ def test_a_lock_is_held_for_background_processes(servers, server, tmp_path):
         until("the worker runs", (tmp_path / "started").exists)
         return job
 
-    assert start("--detach").process.wait(TIMEOUT) == 0 and not is_held()
-    assert start().stop() == 143 and not is_held()
-    job = start()
-    assert is_held()
-    (tmp_path / "end").touch()
+    try:
+        assert start("--detach").process.wait(TIMEOUT) == 0 and not is_held()
+        assert start().stop() == 143 and not is_held()
+        job = start()
+        assert is_held()
+    finally:
+        (tmp_path / "end").touch()
     assert job.process.wait(TIMEOUT) == 0 and not is_held()

@@ -134,8 +134,8 @@ def test_a_web_page_cannot_write(server):
     upgrade = {"Connection": "upgrade", "Upgrade": "websocket", "User-Agent": "Mozilla/5.0"}
     assert post(server, "kv/put", "", rebound | upgrade, method="GET")[0] == 421
     assert count(server, "page") == 0
-    # A program may use any name, and a listed page any call.
-    call(server, "kv/put", put, {"Host": "any.example"})
+    # A program may use a name that nobody can register, and a listed page any call.
+    call(server, "kv/put", put, {"Host": "etcd"})
     for options in [["-d", json.dumps(put)], ["-X", "OPTIONS", "-H", "Access-Control-Request-Method: POST"]]:
         listed = ["-H", "Origin: https://ui.example", *options]
         response = run("curl", "-sSif", "--noproxy", "*", *listed, f"{server.url}/v3/kv/put").stdout

@@ -188,13 +188,13 @@ def test_a_standby_cluster_fails_over_and_the_old_primary_follows_it(servers):
         east.etcdctl(*lost.split())
     east.kill()
     promoted = standby(west[0], "promote")
-    assert promoted["revision"] == revision + 1_000_000_000
+    assert revision + 1_000_000_000 < promoted["revision"] < 2**53
     put(west[1], "a", "after the failover")
     assert "keepalived" in west[2].etcdctl("lease", "keep-alive", "--once", "21").stdout
-    assert "has been promoted" in refusal(east.start().wait(), west)
 
-    assert "not a standby" in refusal(west, east)
-    standby(east, "demote")
+    east.start().wait()
+    until("the old primary has demoted itself", lambda: standby(east, "status")["state"] == "standby")
+    assert "--from and --to are swapped" in refusal(east, west)
     assert f"in revisions {revision + 1} to {revision + 3}" in refusal(west, east)
     mirror(west, east, "--once", "--discard-writes")
     assert state(east) == state(west[0])

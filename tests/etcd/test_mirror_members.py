@@ -18,7 +18,8 @@ def test_a_mirror_follows_both_sides_to_new_members(servers):
     mirror.until("it warns of its flags", lambda: f"change them to {source.client}" in mirror.output())
     mirror.until("the source knows", lambda: old[1].client not in source.quorate("standby", "list").stdout)
 
-    # A promotion beside the working source makes a clone.
+    # The mirror's --from leads nowhere, so the source has to demote itself.
     assert standby.client in source.quorate("standby", "list").stdout
     standby.quorate("standby", "promote")
-    assert mirror.process.wait(TIMEOUT) == 1 and standby.client not in source.quorate("standby", "list").stdout
+    assert mirror.process.wait(TIMEOUT) == 1
+    until("the source is demoted", lambda: source.quorate("put", "key", "value", check=False).returncode)

@@ -115,9 +115,12 @@ def test_a_primary_that_rejects_the_operator_demotes_itself(servers):
     until("the primary is demoted", lambda: is_standby(east, east_root))
 
 
-def test_a_drill_leaves_the_primary_alone(servers):
+@pytest.mark.parametrize("is_declared", [True, False])
+def test_a_clone_leaves_the_primary_alone_but_must_be_meant(servers, is_declared):
     (east, _), (west, _) = sites = site(servers, False), site(servers, False)
-    run(*mirror(*sites, "--once", "--data-only"))
-    west.quorate("standby", "promote")
+    run(*mirror(*sites, "--once", *["--data-only"] * is_declared))
+    if not is_declared:
+        assert west.quorate("standby", "promote", check=False).returncode == 8
+    west.quorate("standby", "promote", *["--yes"] * (not is_declared))
     east.stop()
     assert not is_standby(east.start().wait(), [])

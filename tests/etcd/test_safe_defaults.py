@@ -101,6 +101,14 @@ def test_a_server_exits_when_its_files_are_deleted(servers, part):
     assert "deleted or moved" in server.output()
 
 
+def test_a_log_that_is_lost_before_the_first_checkpoint_is_noticed(servers):
+    server = servers.start("serve")
+    server.quorate("put", "key", "value")
+    server.kill()
+    shutil.rmtree(server.data / "wal")
+    assert server.start().process.wait(TIMEOUT) in (4, 5)
+
+
 @pytest.mark.parametrize("flags", [[], ["--insecure"]])
 def test_a_page_under_a_foreign_name_reaches_no_api(servers, flags):
     consul, agent = servers.address(), servers.address()

@@ -79,9 +79,9 @@ def test_a_standby_and_a_restored_backup_have_the_tree_and_its_history(servers):
     assert next(events) == first
     assert [next(events)["action"] for _ in range(2)] == ["set", "expire"]
     assert "standby" in copy.put("/k").body["cause"]
+    primary.quorate("snapshot", "save", servers.directory / "backup")
     standby.quorate("standby", "promote")
 
-    primary.quorate("snapshot", "save", servers.directory / "backup")
     run(QUORATE, "snapshot", "restore", servers.directory / "backup", "--data-dir", restored.data)
     for heir in (copy, Keys(restored.start().wait())):
         assert heir.get("/dir/k", wait="true", waitIndex=1).body == first

@@ -114,4 +114,4 @@ def test_a_page_cannot_write_through_dns_rebinding(servers):
     server = servers.start("serve", "--enable-v2")
     rebound = {"Origin": "http://evil.example:2379", "Host": "evil.example:2379"}
     assert server.http("/v2/keys/k", b"value=v", method="PUT", headers=rebound)[0] == 421
-    assert server.http("/v2/keys/k", headers={"Host": "any.example"})[0] == 404
+    assert server.http("/v2/keys/k", headers={"Host": "etcd"})[0] == 404

@@ -269,7 +269,7 @@ def test_a_promoted_standby_has_the_locks(servers):
     run(QUORATE, "mirror", "--from", primary.client, "--to", standby.client, "--verify")
     assert copy.read("?recurse").json() == keys.read("?recurse").json()
     assert "standby" in copy.send("PUT", "kv/a").text
-    standby.quorate("standby", "promote")
+    standby.quorate("standby", "promote", "--yes")
     assert copy.put(f"followed?acquire={other}") is False
     assert copy.send("PUT", f"session/renew/{holder}").status == 200
     copy.destroy(holder)

@@ -304,7 +304,7 @@ def test_a_promoted_standby_enforces_the_quotas_that_its_mirror_ignores(servers)
     primary.quorate("quota", "set", "namespace", "shop", "--stored-bytes", 100, "--prefixes", "shop/")
     mirror = [QUORATE, "mirror", "--from", primary.server.url, "--to", standby.server.url, "--once"]
     run(*mirror, "--request-timeout", TIMEOUT)
-    standby.quorate("standby", "promote")
+    standby.quorate("standby", "promote", "--yes")
     standby.awaits("used", "shop", stored_bytes=200)
     rejected(standby.put("shop/b", 10), "namespace shop on stored bytes")
 

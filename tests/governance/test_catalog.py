@@ -254,7 +254,7 @@ def test_a_standby_gets_policies_and_their_deletions(servers):
         until("the deletion arrives", lambda: client.policy("db") is None)
     assert policy(standby, "get", "web") == policy(source, "get", "web")
     run(*mirror, "--verify")
-    standby.quorate("standby", "promote", "--force")
+    standby.quorate("standby", "promote", "--force", "--yes")
     assert apply(standby, split("web", 3))["changes"][0]["revision"] == 4
 
 

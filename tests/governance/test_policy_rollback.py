@@ -89,7 +89,12 @@ def test_a_rollback_that_empties_a_route_with_traffic_warns_or_fails(server, ser
 
     assert json.loads(server.http(path, "{}")[1])["previews"][0]["emptied_routes"] == ["main"]
     cli(server, *rollback, "--fail-if-empty")
-    assert "has traffic and would be empty" in cli(server, *rollback).stderr
+    for script in (
+        cli(server, *rollback, check=False),
+        server.quorate("policy", "apply", "-", stdin=json.dumps(gone), check=False),
+    ):
+        assert script.returncode == 8 and "has traffic and would be empty" in script.stderr
+    cli(server, *rollback, "--yes")
     # A route that is empty already does not stand in the way.
     apply(server, gone | {"call": {"timeout": "7s"}})
     cli(server, *rollback, "--fail-if-empty")

@@ -95,7 +95,8 @@ def test_no_action_moves_calls_to_an_empty_side_unannounced(server, service):
     assert cli(server, "rollout", "promote", service.name, "--full").stderr == ""
     service.instances["1"].deregister()
     until("there is a warning", lambda: service.rollout("status")["warnings"])
-    assert cli(server, "rollout", "abort", service.name).stderr.count("moves 100% of the calls") == 1
+    assert cli(server, "rollout", "abort", service.name, check=False).returncode == 8
+    assert cli(server, "rollout", "abort", service.name, "--yes").stderr.count("moves 100% of the calls") == 1
 
 
 def test_a_canary_that_returns_404_is_rolled_back_by_its_bound(server):

@@ -57,13 +57,13 @@ def test_a_standby_and_a_snapshot_have_every_mirrored_kind(servers):
         assert differences(primary, standby) == set()
         restored = servers.member("serve")
         cli(primary, "snapshot", "save", snapshot := servers.directory / "backup.db")
-        run(QUORATE, "snapshot", "restore", snapshot, "--data-dir", restored.data)
+        run(QUORATE, "snapshot", "restore", snapshot, "--data-dir", restored.data, "--bump-revision", "0")
         assert differences(primary, restored.start().wait()) == set()
 
-    cli(standby, "standby", "promote")
+    cli(standby, "standby", "promote", "--yes")
     for listing in ("gateway list", "alerts silences", "policy history old"):
         assert shown(standby, *listing.split()) == shown(primary, *listing.split()) != []
-    assert shown(standby, "rollout", "promote", "shop")["percent"] == 50
+    assert shown(standby, "rollout", "promote", "shop", "--yes")["percent"] == 50
 
 
 def test_a_running_mirror_follows_large_changes_and_undoes_the_standbys_own(servers):
@@ -99,7 +99,8 @@ def test_the_source_needs_the_role_root(servers, tmp_path):
     primary.etcdctl("user", "grant-role", "ann", "all")
     primary.etcdctl("auth", "enable")
     for flag in "--once", "--verify":
-        done = mirror(primary, standby, flag, "--from-user", "ann", "--from-password-file", password, check=False)
+        login = "--from-user", "ann", "--from-password-file", password
+        done = mirror(primary, standby, flag, "--insecure", *login, check=False)
         assert (done.returncode != 0, "the user needs the role root" in done.stderr) == (True, True), done.stderr
 
 
@@ -172,7 +173,7 @@ def test_clients_drop_a_policy_that_only_a_demoted_primary_had(servers):
         client.discover("lost")
         cli(east, "policy", "apply", "-", "--wait", stdin=json.dumps(timeout_policy("lost", 1)))
         assert client.policy("lost")
-        cli(west, "standby", "promote")
+        cli(west, "standby", "promote", "--yes")
         cli(east, "standby", "demote")
         for _ in range(2):
             mirror(west, east, "--once")

@@ -85,24 +85,22 @@ def test_a_delayed_item_is_counted_and_comes_after_its_delay(queue, result):
 
 
 @pytest.mark.parametrize("concurrency", [1, 3])
-def test_a_failed_item_returns_to_the_front_after_the_workers_pause(queue, concurrency):
-    name = f"paused{concurrency}"
+def test_without_a_delay_a_failed_item_returns_to_the_front(queue, concurrency):
+    name = f"ordered{concurrency}"
     queue("put", name, "--lines", stdin="a\nb" if concurrency == 1 else "a")
-    start = time.monotonic()
-    flags = ["--count", 3, "--retry-delay", 0.3, "--concurrency", concurrency]
+    flags = ["--count", 3, "--retry-delay", 0, "--concurrency", concurrency]
     done = queue("run", name, *flags, "--", "sh", "-c", "cat; exit 4")
     assert (done.returncode, done.stdout) == (4, "aaa")
-    assert time.monotonic() - start >= 0.6
 
 
-def test_with_backoff_a_failed_item_waits_and_the_worker_goes_on(queue, result):
+def test_a_failed_item_waits_and_the_worker_goes_on(queue, result):
     queue("put", "backoff", "--lines", stdin="5\n0\n0\n")
     flags = ["--retry-delay", "1h", "--timeout", 0]
     assert queue("run", "backoff", *flags, "--", "sh", "-c", "exit $(cat)").returncode == 5
     assert result("status", "backoff").items() >= {"ready": 0, "claimed": 0, "delayed": 1}.items()
 
 
-@pytest.mark.parametrize("flags", ["--concurrency=0", "--concurrency=2000", "--max-retry-delay=1"])
+@pytest.mark.parametrize("flags", ["--concurrency=0", "--concurrency=2000"])
 def test_invalid_options_of_a_worker_are_usage_errors(queue, flags):
     assert queue("run", "invalid", flags, "--", "true").returncode == 2
 
@@ -117,7 +115,7 @@ def test_concurrent_commands_get_each_item_once_and_keep_to_the_count(queue, res
 
 def test_a_worker_outlasts_its_timeout_while_a_command_runs_and_signals_all_commands(queue, result, worker):
     queue("put", "busy", "a")
-    busy = worker("busy", "busy", "--concurrency", "3", "--timeout", "50ms", "--", *BUSY)
+    busy = worker("busy", "busy", "--concurrency", "3", "--timeout", "50ms", "--retry-delay", "0", "--", *BUSY)
     for item, following in ["ab", "bc", "cd"]:
         busy.until("it has the item", lambda item=item: f"got {item} 1" in busy.output())
         queue("put", "busy", following)
@@ -190,7 +188,7 @@ def test_an_item_outlives_its_workers(server, queue, result, worker):
     queue("put", "work", "item")
     first = worker("first", "work", "--ttl", "600", "--", *BUSY)
     first.until("it has the item", lambda: "got item 1" in first.output())
-    second = worker("second", "work", "--ttl", "600", "--", *BUSY)
+    second = worker("second", "work", "--ttl", "600", "--retry-delay", "0", "--", *BUSY)
     until("it waits", lambda: result("status", "work")["waiting"] == 1)
     first.kill()
     (owner,) = json.loads(server.quorate("get", "--prefix", "__quorate/queue/work/owners/", "--output", "json").stdout)

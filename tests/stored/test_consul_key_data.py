@@ -28,7 +28,7 @@ def test_keys_and_sessions_open(archive, source, servers):
     data = servers.directory / source
     if data.is_file():
         data = servers.directory / "restored"
-        run(QUORATE, "snapshot", "restore", servers.directory / source, "--data-dir", data)
+        run(QUORATE, "snapshot", "restore", servers.directory / source, "--data-dir", data, "--bump-revision", "0")
     server, keys = start(servers, data=data)
     found = describe(keys)
     assert found == json.loads((servers.directory / "expected.json").read_text())

@@ -29,7 +29,7 @@ def unpack(*archives):
 
 
 def restored(file, **options):
-    run(QUORATE, "snapshot", "restore", file, "--data-dir", f"{file}.restored")
+    run(QUORATE, "snapshot", "restore", file, "--data-dir", f"{file}.restored", "--bump-revision", "0")
     return serving(f"{file}.restored", **options)
 
 

@@ -55,12 +55,17 @@ def test_two_members_of_three_come_up_whole_and_take_writes(expected, servers):
 @pytest.mark.parametrize("member", ["initial", "joined"])
 def test_one_members_directory_recovers_the_cluster(expected, member):
     with serving(member, "--name", member, "--force-new-cluster") as address:
-        assert observe.contents(address) == expected[member]["contents"]
+        found, stored = observe.contents(address), expected[member]["contents"]
+        # The revision has jumped, and only the newest keys remain of the history.
+        ((revision, keys),) = found["history"].items()
+        newest = max(stored["history"], key=int)
+        assert int(revision) > int(newest) and keys == stored["history"][newest]
+        assert found | {"history": None} == stored | {"history": None}
         observe.assert_takes_writes(address)
 
 
 def test_a_snapshot_restores(expected):
-    observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored")
+    observe.run(observe.QUORATE, "snapshot", "restore", "snapshot.db", "--data-dir", "restored", "--bump-revision", "0")
     with serving("restored") as address:
         assert observe.contents(address) == expected["single"]["contents"]
         observe.assert_takes_writes(address)
@@ -70,7 +75,7 @@ def test_a_snapshot_restores(expected):
 def test_users_and_roles_are_still_enforced(expected, directory):
     if "secured" not in expected:
         pytest.skip("that release has no users")
-    observe.run(observe.QUORATE, "snapshot", "restore", "secured.db", "--data-dir", "restored")
+    observe.run(observe.QUORATE, "snapshot", "restore", "secured.db", "--data-dir", "restored", "--bump-revision", "0")
     with serving(directory) as address:
         with observe.logged_in("root", "root"):
             assert observe.users_and_roles(address) == expected["secured"]["auth"]

@@ -24,3 +24,6 @@ impl Lag {
         })
     }
 }
+
+/// Ends the description of a source that its standby never replaces.
+pub const DATA_ONLY: &str = " (data only)";

@@ -119,7 +119,7 @@ settings! {
     cors: Vec<Origin>,
 
     /// Comma-separated host names that HTTP requests may address; others get 421. IP addresses, localhost and the
-    /// advertised names are always allowed, and gRPC is not affected [default: any for programs, and none for browsers]
+    /// advertised names are always allowed, and gRPC is not affected [default: only browsers, the console's routes and an open server on loopback are checked]
     #[arg(long, env = "QUORATE_HOST_WHITELIST", value_name = "HOST", value_delimiter = ',',
           help_heading = "Addresses", hide_env_values = true)]
     host_whitelist: Vec<AllowedHost>,

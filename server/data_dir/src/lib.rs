@@ -149,11 +149,28 @@ impl DataDir {
             return Ok(());
         }
         let message = format!(
-            "data directory {}: its files were deleted or moved while the server ran, so a restart would lose \
-             further writes; put them back, replace this member, or restore a backup",
+            "data directory {}: its files were deleted or moved while the server ran, so it stops \
+             acknowledging writes. Put the files back, replace this member, or restore a backup; a single server that \
+             starts on an empty directory is a new cluster",
             self.path.display()
         );
         Err(Failure::new(Exit::Storage, message).caused_by_damage())
+    }
+
+    /// Rejects a directory that has had a log, and has none. Only a store without a checkpoint needs this check: any other
+    /// names its place in the log.
+    ///
+    /// # Errors
+    /// The log is gone.
+    pub fn require_log(&self) -> Result<(), Failure> {
+        let is_new = self.path.join(NEW).exists() || self.identity.recovered;
+        if is_new || !entries(&self.wal()).is_ok_and(|names| names.is_empty()) {
+            return Ok(());
+        }
+        let why = format!(
+            "{WAL}/ is missing or empty; mount its volume, replace this member, or restore a backup"
+        );
+        Err(self.rejected(why).caused_by_damage())
     }
 
     /// A failure that names this directory.

@@ -157,8 +157,8 @@ fn generate(config: &Config, setup: &Setup) -> Result<Authority, Failure> {
         return Err(usage(
             "the members of a secure cluster need one CA. To join a running cluster, give --join a token from 'quorate \
              token create'. To start several members at once, create a CA with 'quorate cert create-ca' and give it to \
-             each with --ca-cert-file and --ca-key-file. For a cluster without TLS and authentication, use --insecure \
-             instead of --secure",
+             each with --ca-cert-file and --ca-key-file. For a cluster without TLS and authentication, set --insecure \
+             and not --secure",
         ));
     }
     Authority::generate(authority::now()).map_err(failed)

@@ -45,6 +45,9 @@ pub(super) fn open(
     let store_timer = DiskTimer::default();
     let store = Store::open_on(store_timer.attach(Arc::new(disk)), store_options)
         .map_err(|fault| store_failure(data_dir.path(), &fault))?;
+    if store.durable_applied().index == 0 {
+        data_dir.require_log()?;
+    }
     let member = NodeMember {
         name: options.name.clone(),
         peer_urls: options.peer_urls.clone(),

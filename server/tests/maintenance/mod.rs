@@ -207,6 +207,7 @@ async fn a_snapshot_saved_while_writes_go_on_comes_back_in_a_new_cluster() {
             file,
             "--data-dir",
             data,
+            "--bump-revision=0",
             "--output",
             "json",
         ])

@@ -180,7 +180,7 @@ async fn commands_follow_a_promotion_unless_they_name_another_cluster() -> Resul
     run("put key old")?;
     let (from, to) = (primary.address(), standby.address());
     run(&format!("mirror --once --from {from} --to {to}"))?;
-    standby.command("standby promote").await?;
+    standby.command("standby promote --yes").await?;
     run("put key new")?;
     run("lease grant 600")?;
     run(&format!("put key other --endpoints {}", other.address()))?;

@@ -122,9 +122,9 @@ fn the_job_of_a_suspended_wrapper_ends_with_its_lease() -> Result<()> {
 }
 
 #[test]
-fn a_command_that_exits_normally_may_leave_a_daemon() -> Result<()> {
+fn a_command_that_exits_normally_may_leave_a_daemon_with_detach() -> Result<()> {
     let line = CommandLine::start()?;
-    let mut job = start(&line, "lock l --ttl 60", &with_daemon("exit 4"))?;
+    let mut job = start(&line, "lock l --ttl 60 --detach", &with_daemon("exit 4"))?;
     let worker = job.pid("worker")?;
     ensure!(job.wait()?.code() == Some(4));
     let state = status_of(worker)?;

@@ -29,6 +29,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate_http::Backoff;
 use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::standby_lag::DATA_ONLY;
 use quorate_server_cli::job::Signals;
 use quorate_server_cli::output::{Output, Printer};
 use quorate_server_cli::{Ending, progress, seconds};
@@ -78,7 +79,7 @@ pub struct MirrorArguments {
     /// Copy a source that has authentication into a destination that has none
     #[arg(long, env = "QUORATE_INSECURE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", hide_env_values = true)]
     insecure: Option<bool>,
-    /// With --once, announce the standby, so that it takes over the links and edge nodes when promoted [default: only if
+    /// With --once, announce the standby, so that its promotion demotes the source, and it takes over the links and edge nodes [default: only if
     /// the source is demoted, or knows the standby already]
     #[arg(long, requires = "once", conflicts_with = "data_only")]
     announce: bool,
@@ -141,7 +142,7 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
         is_insecure: arguments.insecure.unwrap_or_default(),
         announces: arguments.announce || !arguments.once,
         handover_warning: Cell::default(),
-        source: source.description(),
+        source: source.description() + if arguments.data_only { DATA_ONLY } else { "" },
         lag: Arc::default(),
         is_attached: Cell::new(false),
         position_key_revision: Cell::new(0),

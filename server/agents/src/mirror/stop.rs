@@ -51,8 +51,8 @@ impl Stop {
 
     pub(super) fn not_standby() -> Self {
         Self::refused(
-            "the destination is not a standby: it holds other data, or has been promoted; check --to. If it is an \
-             earlier copy of the source, run 'quorate standby demote' on it",
+            "the destination is not a standby: it holds other data, or has been promoted; check --to. After a \
+             failover, mirror in the other direction. Only if it is a former primary, run 'quorate standby demote' on it",
         )
     }
 

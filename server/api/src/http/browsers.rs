@@ -76,7 +76,7 @@ impl BrowserPolicy {
     /// The response to a request that must not be served.
     pub fn rejection<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
         let mut checked = self.check_site(request);
-        if self.checks_every_host || (checked.is_ok() && self.may_be_rebound(request.headers())) {
+        if self.checks_every_host || (checked.is_ok() && self.may_be_rebound(request)) {
             checked = self
                 .check_host(request.uri(), request.headers())
                 .and(checked);
@@ -85,7 +85,8 @@ impl BrowserPolicy {
     }
 
     /// Whether a page may have sent the request after DNS rebinding, which TLS would have stopped.
-    fn may_be_rebound(&self, headers: &HeaderMap) -> bool {
+    fn may_be_rebound<B>(&self, request: &Request<B>) -> bool {
+        let headers = request.headers();
         let origin = headers.get(header::ORIGIN);
         if Scope::is_tls()
             || self.origins.allows_any()
@@ -98,12 +99,14 @@ impl BrowserPolicy {
         let is_browser = agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla/"))
             || headers.contains_key(SEC_FETCH_SITE)
             || (origin.is_some() && !super::wants_websocket(headers));
-        let is_local = || Scope::source().is_some_and(|source| source.to_canonical().is_loopback());
-        is_browser
-            || self
-                .loopback_guard
-                .as_ref()
-                .is_some_and(|auth| !auth.is_enabled() && is_local())
+        let is_local = Scope::source().is_some_and(|source| source.to_canonical().is_loopback());
+        // Nobody can register a name without a dot.
+        let is_domain = authority(request.uri(), headers).is_some_and(|host| host.contains(&b'.'));
+        let guard = self
+            .loopback_guard
+            .as_ref()
+            .filter(|_| is_local && is_domain);
+        is_browser || guard.is_some_and(|auth| !auth.is_enabled())
     }
 
     /// The CORS layer for a request to a route outside axum, if it needs one.

@@ -58,6 +58,8 @@ pub enum Action {
         #[arg(long, value_name = "FILE")]
         primary_credentials: Option<PathBuf>,
         #[command(flatten)]
+        consent: crate::consent::Consent,
+        #[command(flatten)]
         signing: Signing,
     },
     /// Make the cluster a standby that keeps its data, and detach any mirror from it
@@ -98,6 +100,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
             at_revision,
             force,
             primary_credentials,
+            consent,
             signing,
         } => {
             let signature = Some(signing.into());
@@ -125,7 +128,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
                 primary_credentials,
                 &server,
                 before,
-                &signature,
+                (&signature, consent),
             );
             let call = server.standby_promote(PromoteRequest {
                 promotion: Some(promotion(&Box::pin(demoting).await?)?),

@@ -10,10 +10,12 @@ use quorate_proto::v1::{DemoteRequest, Signature, StandbyStatusRequest, StandbyS
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::service_error::to_error;
+use quorate_server_base::standby_lag::DATA_ONLY;
 use quorate_types::input;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::within;
+use crate::consent::Consent;
 use crate::reach::dial;
 use crate::{Connection, failure};
 
@@ -33,11 +35,11 @@ pub(super) async fn demote(
     credentials: Option<PathBuf>,
     standby: &Admin,
     mut status: StandbyStatusResponse,
-    signature: &Option<Signature>,
+    (signature, consent): (&Option<Signature>, Consent),
 ) -> Result<StandbyStatusResponse, Failure> {
     let state = status.state.clone().unwrap_or_default();
     let endpoints = Vec::from_iter(input::list(&state.source));
-    if endpoints.is_empty() {
+    if endpoints.is_empty() || state.source.ends_with(DATA_ONLY) {
         return Ok(status);
     }
     let dialer = &dialer(connection, credentials, &endpoints).map_err(|error| failure(&error))?;
@@ -46,38 +48,54 @@ pub(super) async fn demote(
         .map(|endpoint| Box::pin(query(dialer, endpoint, state.source_cluster_id)));
     let late = || Error::new(ErrorCode::Timeout, "no response in time");
     let own_id = status.header.unwrap_or_default().cluster_id;
-    let demoting = async {
-        let ((primary, found), _) = timeout(REACH_TIMEOUT, select_ok(queries))
-            .await
-            .map_err(|_| late())??;
-        // A standby that was never announced is a copy, and does not replace its source.
-        let is_announced = found
-            .standbys
-            .iter()
-            .any(|known| known.cluster_id == own_id);
-        if !is_announced || found.state.is_some_and(|state| state.is_standby) {
-            return Ok(None);
-        }
-        let request = DemoteRequest {
-            signature: signature.clone(),
-        };
-        let demoted = timeout(connection.request_timeout, primary.standby_demote(request)).await;
-        let demoted = demoted
-            .map_err(|_| late())?
-            .map_err(|error| to_error(&error))?;
-        Ok::<_, Error>(demoted.header.map(|header| header.revision))
+    let unreached = |error: &Error| {
+        warn(format_args!(
+            "cannot demote the old primary at {}: {}. If it runs, it accepts writes until it reaches this cluster, so \
+             keep clients away from it",
+            state.source,
+            error.message()
+        ));
     };
-    let last_revision = match Box::pin(demoting).await {
-        Ok(Some(revision)) => revision,
-        Ok(None) => return Ok(status),
+    let found = timeout(REACH_TIMEOUT, select_ok(queries)).await;
+    let (primary, found) = match found.unwrap_or_else(|_| Err(late())) {
+        Ok((found, _)) => found,
         // The source is etcd.
         Err(error) if error.code() == ErrorCode::Unimplemented => return Ok(status),
         Err(error) => {
-            warn(format_args!(
-                "cannot demote the old primary at {}: {}; it demotes itself once it reaches this cluster",
-                state.source,
-                error.message()
-            ));
+            unreached(&error);
+            return Ok(status);
+        }
+    };
+    if found.state.is_some_and(|state| state.is_standby) {
+        return Ok(status);
+    }
+    if !found
+        .standbys
+        .iter()
+        .any(|known| known.cluster_id == own_id)
+    {
+        warn(format_args!(
+            "the source at {} works and does not know this standby, so both would accept writes; to replace it, run \
+             'quorate standby demote' there first",
+            state.source
+        ));
+        return consent.require().await.map(|()| status);
+    }
+    let request = DemoteRequest {
+        signature: signature.clone(),
+    };
+    let demoted = timeout(
+        connection.request_timeout,
+        Box::pin(primary.standby_demote(request)),
+    )
+    .await;
+    let last_revision = match demoted.map_or_else(
+        |_| Err(late()),
+        |done| done.map_err(|error| to_error(&error)),
+    ) {
+        Ok(demoted) => demoted.header.unwrap_or_default().revision,
+        Err(error) => {
+            unreached(&error);
             return Ok(status);
         }
     };

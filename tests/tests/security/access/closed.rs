@@ -540,6 +540,8 @@ fn http_requests(document: &Value) -> Vec<(String, String, Option<Rule>)> {
             requests.push((line, example_body(document, operation), rule));
         }
     }
+    // It ends the caller's token.
+    requests.sort_by_key(|(line, ..)| line.starts_with("POST /v1/logout"));
     requests
 }
 
