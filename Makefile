@@ -44,6 +44,8 @@ DIRECT := env $(addprefix -u ,http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_
 CARGO_TEST = $(WITH_CLIPPY) cargo test --locked --config "target.'cfg(all())'.runner='$(DIRECT) $(CURDIR)/tests/runner/test-program'"
 # A property test that hangs reports no case, so only a known seed can repeat it.
 export PROPTEST_RNG_SEED ?= 1
+# Tests reuse ports, and so would share cache files. Those of the disk cache choose their own directory.
+export QUORATE_CACHE_DIR := off
 # The build scripts of pyo3 and napi read these, and run again when one changes. PYO3_NO_PYTHON also stops pyo3
 # from depending on PATH and on the active virtual environment; the stable ABI needs no interpreter.
 NAPI_TYPES := $(CURDIR)/target/napi-types

@@ -89,8 +89,9 @@ func (c *Client) supervise(limits *HoldLimits) (*supervision, error) {
 	return s, nil
 }
 
-// answer calls healthy whenever a check is due, one call at a time.
+// answer calls healthy whenever a check is due.
 func (s *supervision) answer(checking context.Context, due <-chan struct{}, timeout time.Duration, healthy func(context.Context) error) {
+	var calls checkCalls
 	for {
 		select {
 		case <-due:
@@ -99,12 +100,14 @@ func (s *supervision) answer(checking context.Context, due <-chan struct{}, time
 		if checking.Err() != nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(checking, timeout)
-		failure := isolated("the health check", func() error { return healthy(ctx) })
-		cancel()
-		s.mu.Lock()
-		C.quorate_hold_check_report(s.check, failure == nil)
-		s.mu.Unlock()
+		calls.start(checking, timeout, func(ctx, turn context.Context) {
+			failure := isolated("the health check", func() error { return healthy(ctx) })
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if turn.Err() == nil {
+				C.quorate_hold_check_report(s.check, failure == nil)
+			}
+		})
 	}
 }
 

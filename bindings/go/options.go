@@ -24,7 +24,8 @@ type Options struct {
 	// Namespace is the namespace of services. The default is "default", or QUORATE_NAMESPACE if
 	// Endpoints is empty too.
 	Namespace string
-	// CacheDir keeps discovered services and configurations across restarts of this program.
+	// CacheDir keeps services, policies and configurations across restarts of this program, unless it
+	// is "off". The default is QUORATE_CACHE_DIR, or else quorate in the user's cache directory.
 	CacheDir string
 	// ClientName identifies this program in the servers' logs.
 	ClientName string
@@ -79,6 +80,9 @@ type Options struct {
 	Zone string
 	// IgnorePolicies makes picks and admission behave as if no service had a policy.
 	IgnorePolicies bool
+	// AdmitWithoutPolicy makes admission accept every call while no server is reachable and the disk
+	// cache lacks the policy.
+	AdmitWithoutPolicy bool
 }
 
 // Secret is a string that fmt, log/slog and encoding/json print as "[redacted]".
@@ -161,6 +165,7 @@ func (o *Options) native(k *call) *C.quorate_client_options_t {
 	to.caller = k.optionalText(o.Caller)
 	to.zone = k.override(o.Zone)
 	to.ignore_policies = flag(o.IgnorePolicies)
+	to.admit_without_policy = flag(o.AdmitWithoutPolicy)
 	return to
 }
 

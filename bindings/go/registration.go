@@ -24,9 +24,11 @@ type Registration struct {
 
 	id, namespace, service, address string
 
-	// alive ends when the instance is deregistered or evicted, or the client is closed.
+	// alive ends when the instance is deregistered or evicted for good, or the client is closed.
 	alive context.Context
 	end   context.CancelFunc
+	// listed also ends when another program replaces it.
+	listed context.Context
 
 	checkMutex sync.Mutex
 	stopCheck  context.CancelFunc
@@ -79,14 +81,24 @@ func newRegistration(c *Client, made *C.quorate_registration_t) (*Registration, 
 	}
 	r.handle = newHandle(made, func(p *C.quorate_registration_t) { C.quorate_registration_free(&p) })
 	r.alive, r.end = context.WithCancel(context.Background())
+	listed, unlist := context.WithCancel(r.alive)
+	r.listed = listed
 	// The callback keeps r reachable, and so registered, if the program drops it.
-	stop, err := c.notify(func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+	evictions, isReplaced := new(subscription), false
+	err := evictions.start(c.events, func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
 		return C.quorate_registration_notify(r.handle.in(k), queue, userData, watch, k.err)
-	}, func(*C.quorate_event_t) { r.end() })
+	}, func(event *C.quorate_event_t) {
+		defer freeEvent(event)
+		isReplaced = event != nil && (isReplaced || event.reason == C.QUORATE_REASON_REPLACED)
+		if !isReplaced {
+			r.end()
+		}
+		unlist()
+	})
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(r.alive, stop)
+	context.AfterFunc(r.alive, func() { evictions.stop() })
 	return r, nil
 }
 
@@ -108,8 +120,8 @@ func (r *Registration) Revision() uint64 {
 	return uint64(C.quorate_registration_revision(r.handle.ptr))
 }
 
-// Evicted returns why an operator or another program has removed the instance for good, or "". An evicted instance
-// is not registered again.
+// Evicted returns why an operator or another program has removed the instance, or "". Only an instance that another
+// program has replaced is registered again, when that one has gone.
 func (r *Registration) Evicted() RemovalReason {
 	defer runtime.KeepAlive(r.handle)
 	return nameOf(removalReasons, C.quorate_registration_evicted(r.handle.ptr))
@@ -119,7 +131,7 @@ func (r *Registration) Evicted() RemovalReason {
 // in another way.
 func (r *Registration) WaitEvicted(ctx context.Context) (RemovalReason, error) {
 	select {
-	case <-r.alive.Done():
+	case <-r.listed.Done():
 		return r.Evicted(), nil
 	case <-ctx.Done():
 		return "", contextError(ctx)
@@ -152,7 +164,7 @@ func (r *Registration) Update(ctx context.Context, update InstanceUpdate) error 
 }
 
 // Check calls healthy now, and again interval (10 ms to 1 h) after each return, on a goroutine of its own. It
-// replaces any earlier check, and ends with the registration.
+// replaces any earlier check, and ends with the registration. A call that hangs is overtaken after about 10 s.
 //
 // A nil result makes the instance up. An error, a panic, or no result within the interval (at least 2 s), when the
 // function's context ends, makes an instance down that is up. A draining instance stays so.
@@ -172,24 +184,41 @@ func (r *Registration) Check(interval time.Duration, healthy func(context.Contex
 	var checking context.Context
 	checking, r.stopCheck = context.WithCancel(r.alive)
 	go func() {
+		var calls checkCalls
 		for _, err := range due.All(checking) {
 			if err != nil {
 				return
 			}
-			ctx, cancel := context.WithTimeout(checking, max(interval, minCheckTimeout))
-			failure := recovering("the health check", func() error { return healthy(ctx) })
-			r.reportHealth(checking, failure == nil)
-			cancel()
+			calls.start(checking, max(interval, minCheckTimeout), func(ctx, turn context.Context) {
+				r.reportHealth(turn, recovering("the health check", func() error { return healthy(ctx) }) == nil)
+			})
 		}
 	}()
 	return nil
 }
 
-// reportHealth drops the result of a check that was replaced, which would count as its successor's.
-func (r *Registration) reportHealth(checking context.Context, healthy bool) {
+// checkCalls runs each call of a health check on its own goroutine, so that one that hangs holds up no other.
+type checkCalls struct{ endTurn context.CancelFunc }
+
+// start begins a call. Its ctx ends after the timeout, and its turn when the next call starts.
+func (c *checkCalls) start(checking context.Context, timeout time.Duration, call func(ctx, turn context.Context)) {
+	if c.endTurn != nil {
+		c.endTurn()
+	}
+	var turn context.Context
+	turn, c.endTurn = context.WithCancel(checking)
+	go func() {
+		ctx, cancel := context.WithTimeout(turn, timeout)
+		defer cancel()
+		call(ctx, turn)
+	}()
+}
+
+// reportHealth drops the result of a call whose turn has ended, which would count as its successor's.
+func (r *Registration) reportHealth(turn context.Context, healthy bool) {
 	r.checkMutex.Lock()
 	defer r.checkMutex.Unlock()
-	if checking.Err() == nil {
+	if turn.Err() == nil {
 		C.quorate_registration_report(r.handle.ptr, C.bool(healthy))
 	}
 }

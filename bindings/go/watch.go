@@ -53,6 +53,9 @@ func convertKeyEvent(event *C.quorate_key_event_t) KeyEvent {
 
 // Watch streams every change of a key or prefix, without gaps across reconnections. The stream fails
 // with [ErrOutOfRange] if a revision that it needs has been compacted.
+//
+// Without a start revision, Watch waits for a server, at most for the request timeout. The stream then
+// delivers every later write.
 func (c *Client) Watch(key string, options *WatchOptions) (*Stream[KeyEvents], error) {
 	o := orZero(options)
 	var native C.quorate_watch_options_t
@@ -61,6 +64,9 @@ func (c *Client) Watch(key string, options *WatchOptions) (*Stream[KeyEvents], e
 	native.start_revision = C.int64_t(o.StartRevision)
 	native.previous = flag(o.Previous)
 	start := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
+		// This call waits, and must not hold up those that do not.
+		cgoGate.leave()
+		defer cgoGate.enter()
 		return C.quorate_watch(c.handle.in(k), k.key(key), size(key), &native, queue, userData, watch, k.err)
 	}
 	return newStream(c, start, func(event *C.quorate_event_t) KeyEvents {

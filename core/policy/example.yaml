@@ -20,7 +20,7 @@ routes:
   - name: main
     to: [{subset: canary, weight: 5}, {subset: stable, weight: 95}]
     sticky: user
-callers: {allow: [shop/web, ops/*], deny: [ops/crawler], mode: audit}
+callers: {allow: [shop/web, ops/*], deny: [ops/crawler], verified: false, mode: audit}
 limits:
   - {name: total, rate: 5000/s, burst: 500, scope: fleet}
   - {name: fair, rate: 20/s, per: labels.user, max_keys: 10000}

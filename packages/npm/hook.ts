@@ -6,7 +6,7 @@ import { endpoints } from './server.js';
 const REAL = /^QUORATE_(TLS_|BACKUP_|CREDENTIALS|USER|PASSWORD|TOKEN)/;
 /** An empty option also overrides its variable. */
 const NO_REAL_CLUSTER = {
-  cacheDir: undefined,
+  cacheDir: 'off',
   staticInstances: undefined,
   backupEndpoints: [],
   backupCredentials: '',

@@ -86,7 +86,7 @@ def test_lost_instances_and_the_cause_of_an_outage_are_shown(servers, visit):
 
 def test_a_service_that_refuses_its_calls_does_not_look_fine(servers, visit, traffic):
     server = servers.start("serve", *FAST)
-    apply(server, {"service": "shop/orders", "callers": {"allow": ["shop/nobody"]}})
+    apply(server, {"service": "shop/orders", "callers": {"verified": False, "allow": ["shop/nobody"]}})
     client = traffic(server, "shop", "orders").client
     page = visit(server, "/")
     title = page.get_by_role("region", name="Verdict").get_by_role("heading")

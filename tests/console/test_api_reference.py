@@ -156,7 +156,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
         connect(server, "root").put(f"__quorate/partitions/collectors/{key}", value)
     assert call("listPartitionGroups")["groups"]
     assert call("getPartitionGroup")["workers"]
-    lease = connect(server, "root").lease(600, keep=True)
+    lease = connect(server, "root").lease(600)
     call.each("getLease", "revokeLease", id=f"{lease.id:x}")
 
     call.each("addUser", "addRole", "setPassword", "grantRole", "setKeyRights", "setServiceRights")

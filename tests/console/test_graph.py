@@ -107,7 +107,7 @@ def test_a_user_sees_only_calls_to_services_that_it_may_discover(secured, visit,
 def test_a_call_that_a_plain_limit_rejects_shows_once_as_overloaded(server, visit, connect, name):
     apply(server, name, "service: orders\nlimits: [{name: few, rate: 1/h, burst: 3}]\n")
     client = connect(server, namespace=name, caller="web")
-    client.register("orders", "10.0.0.1:1", keep=True)
+    client.register("orders", "10.0.0.1:1")
     client.discover("orders")
     for _ in range(4):
         try:

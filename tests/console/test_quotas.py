@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 
 def test_root_sets_a_quota_by_the_use_and_the_user_sees_only_its_own(secured, name, visit, connect):
     user = add_user(secured, name, keys=[("readwrite", f"{name}/")])
-    connect(secured, user).lease(600, keep=True)
+    connect(secured, user).lease(600)
     page = visit(secured, f"/quotas?search={name}", user="root")
     page.get_by_role("button", name=f"Set the quota of user {name}").click()
     dialog = page.get_by_role("dialog")

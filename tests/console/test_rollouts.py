@@ -63,7 +63,7 @@ def test_an_operator_steers_a_rollout(server, visit, traffic, name):
 def test_a_failing_canary_is_shown_as_rolled_back_with_its_evidence(server, visit, connect, name):
     client = connect(server, namespace=name, caller="web")
     for version in "12":
-        client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600, keep=True)
+        client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600)
     until("both versions are up", lambda: len(client.discover("orders").instances) == 2)
     apply(server, name, PLANNED + "breaker: {consecutive_failures: 1000000, failure_rate: 2}\n")
     act(server, name, "start")
@@ -101,7 +101,7 @@ def test_a_user_who_may_only_discover_cannot_steer(secured, visit, traffic, name
 def test_the_api_filters_and_pages_rollouts(server, connect, name):
     client = connect(server, namespace=name)
     for service in ("a", "ab", "b"):
-        client.register(service, "127.0.0.1:1", version="2", ttl=600, keep=True)
+        client.register(service, "127.0.0.1:1", version="2", ttl=600)
         apply(server, name, PLANNED.replace("orders", service), service)
         act(server, name, "start", service)
     act(server, name, "abort", "a")

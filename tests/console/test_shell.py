@@ -100,7 +100,7 @@ def test_a_change_that_fails_after_its_dialog_was_closed_is_reported(server, vis
 
 def test_a_lost_quorum_or_connection_keeps_the_last_data(servers, visit, connect):
     first, second = servers.cluster("serve", 2, *FAST)
-    connect(first).register("orders", "127.0.0.1:1", ttl=600, keep=True)
+    connect(first).register("orders", "127.0.0.1:1", ttl=600)
     page = visit(first, "/services")
     orders, stale = page.get_by_role("link", name="orders"), page.get_by_text("Stale", exact=True)
     expect(orders).to_be_visible()

@@ -53,11 +53,11 @@ def shop(module_servers):
     server = module_servers.start("serve", *FAST)
     statuses = {name: itertools.cycle(cycle) for name, cycle in (SICK | HEALTHY).items()}
     ticks = itertools.count()
-    policy = {"service": "guarded", "callers": {"deny": ["web"]}}
+    policy = {"service": "guarded", "callers": {"verified": False, "deny": ["web"]}}
     server.quorate("policy", "apply", "-", stdin=json.dumps(policy))
     with quorate.Client(server.client, caller="web") as client:
         for name in *statuses, "quiet", "guarded", UNSEEN:
-            client.register(name, "127.0.0.1:1", ttl=600, keep=True)
+            client.register(name, "127.0.0.1:1", ttl=600)
             client.discover(name)
         app = quorate.wsgi.Middleware(unauthorized, client, UNSEEN)
 
@@ -124,7 +124,7 @@ def test_the_pages_show_the_share(shop, visit):
 def test_a_canary_that_responds_with_401_shows_them(server, visit, connect, name):
     client = connect(server, namespace=name, caller="web")
     for version in "12":
-        client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600, keep=True)
+        client.register("orders", f"127.0.0.1:{version}", version=version, ttl=600)
     until("both versions are up", lambda: len(client.discover("orders").instances) == 2)
     apply(server, name, DOCUMENT + "rollout: {route: main, subset: canary, steps: [20, 100], hold: 1h}\n")
     api(server, "POST", f"/v1/rollouts/orders/start?namespace={name}", {})
@@ -150,7 +150,7 @@ def test_a_release_whose_version_responds_with_401_shows_them(server, visit, con
     configs = {}
     for number in range(1, 5):
         client = connect(server, namespace=name)
-        client.register("orders", f"127.0.0.1:{number}", ttl=600, keep=True)
+        client.register("orders", f"127.0.0.1:{number}", ttl=600)
         configs[f"127.0.0.1:{number}"] = client.config(f"{name}/app.yaml", document=True, json=True)
     caller = connect(server, namespace=name, caller="web")
     until("all are up", lambda: len(caller.discover("orders").instances) == 4)

@@ -17,7 +17,7 @@ def start_shop(server, namespace, client, user=None):
     publish(server, namespace, "base.yaml", "a: 1", user, why=HOSTILE)
     publish(server, namespace, "other.yaml", "a: 1", user)
     publish(server, namespace, "app.yaml", "b: 1", user, inherits=["base.yaml"])
-    client.register("shop", "127.0.0.1:1", ttl=600, keep=True)
+    client.register("shop", "127.0.0.1:1", ttl=600)
     return client.config(f"{namespace}/app.yaml", document=True, json=True)
 
 

@@ -79,7 +79,7 @@ class Shop(contextlib.ExitStack):
     def register(self, service: str, number: int, version: str = "1.4") -> quorate.Registration:
         address = f"10.0.{list(SERVICES).index(service)}.{number + 1}:8080"
         zone, metadata = ZONES[number % len(ZONES)], {"node": f"node-{number + 1}"}
-        return self.providers.register(service, address, zone=zone, version=version, metadata=metadata, keep=True)
+        return self.providers.register(service, address, zone=zone, version=version, metadata=metadata)
 
     def set_up(self) -> None:
         for service, (instances, _) in SERVICES.items():

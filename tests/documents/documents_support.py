@@ -58,7 +58,7 @@ class Fleet(contextlib.ExitStack):
         client = self.clients[address] = self.enter_context(quorate.Client(self.endpoints, request_timeout=TIMEOUT))
         port = address[-1]
         self.instances[address] = client.register(
-            self.service, address, ttl=600, zone=f"zone-{port}", metadata={"port": port}, keep=True
+            self.service, address, ttl=600, zone=f"zone-{port}", metadata={"port": port}
         )
         self.configs[address] = client.config(f"{self.name}", document=True, json=True, validator=self.validator)
 

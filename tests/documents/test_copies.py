@@ -3,6 +3,7 @@
 import json
 import signal
 
+import pytest
 import quorate
 from canary import FAST, cli, leader_of
 from documents_support import KEY, Fleet, await_listeners, config, failure, key_flags, publish, shown
@@ -95,19 +96,24 @@ def test_a_staging_copy_says_that_the_originals_key_opens_its_secrets(servers, t
     assert "cannot read the original's document secrets" in without_key
 
 
-def test_a_program_reads_through_an_edge_node_and_starts_from_its_cache_without_the_secrets(servers, tmp_path):
+def test_a_program_reads_through_an_edge_node_and_its_cache_has_a_whole_document_or_none(servers, tmp_path):
     member = servers.start("serve", *FLAGS, *key_flags(servers, KEY))
     node = Edge(servers, member, "--read-only").start().wait()
     (secret := tmp_path / "secret").write_text("hunter2")
-    publish(member, "app.yaml", "n: 1\np: ${secret:p}", "--secret", f"p={secret}")
+    publish(member, "app.yaml", "n: 1")
     assert "read-only" in failure(publish(node, "app.yaml", "n: 9", check=False))[1]
     options = {"cache_dir": tmp_path / "cache", "request_timeout": TIMEOUT}
     with quorate.Client(node.client, **options) as client, client.config("app.yaml", document=True) as live:
-        publish(member, "app.yaml", "n: 2\np: ${secret:p}", "--wait")
+        publish(member, "app.yaml", "n: 2\np: ${secret:p}", "--secret", f"p={secret}", "--wait")
         assert dict(live.snapshot()) == {"n": b"2", "p": b"hunter2"}
+        publish(member, "plain.yaml", "n: 3")
+        client.config("plain.yaml", document=True).close()
     node.kill()
-    with quorate.Client(node.client, **options) as client, client.config("app.yaml", document=True) as live:
-        assert (dict(live.snapshot()), live.freshness.state) == ({"n": b"2"}, "snapshot")
+    with quorate.Client(node.client, **options) as client:
+        with client.config("plain.yaml", document=True) as live:
+            assert (dict(live.snapshot()), live.freshness.state) == ({"n": b"3"}, "snapshot")
+        with pytest.raises(quorate.QuorateTimeoutError):
+            client.config("app.yaml", document=True, timeout=0.5)
 
 
 def test_a_version_whose_key_is_gone_does_not_become_current(servers, tmp_path):

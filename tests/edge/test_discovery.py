@@ -132,8 +132,8 @@ def test_members_send_their_clients_to_an_edge_node_that_takes_them(servers):
         return {one["name"]: one["sessions"] for one in listed}
 
     with quorate.Client(member.client) as client:
-        client.register("web", "10.0.0.1:80", keep=True)
+        client.register("web", "10.0.0.1:80")
         until("it has moved", lambda: sessions() == {agent.name: 0, node.name: 1})
         node.kill()
-        client.register("web", "10.0.0.2:80", keep=True)
+        client.register("web", "10.0.0.2:80")
         expect(agent, "web", "10.0.0.1:80", "10.0.0.2:80")

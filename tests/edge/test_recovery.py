@@ -42,7 +42,7 @@ def test_it_follows_restores_but_joins_no_staging_copy(servers, tmp_path):
     expect(node, "db", "10.0.0.1:1")
 
     with quorate.Client(node.client) as client:
-        client.register("web", "10.0.0.9:80", keep=True)
+        client.register("web", "10.0.0.9:80")
         restore(member, snapshot)
         expect(member, "web", "10.0.0.9:80")
     node.quorate("persistent", "add", "db", "10.0.0.2:1")

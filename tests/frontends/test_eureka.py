@@ -97,7 +97,7 @@ def test_any_name_lease_and_weight_comes_back(api, member, request):
     assert ElementTree.fromstring(fetch(f"{api.url}/{path}")[1]).findtext("name") == app.upper()
     assert lease.items() <= api.instances()[app.upper(), 1]["leaseInfo"].items()
     with quorate.Client(member.client, namespace=request.node.name) as client:
-        client.register("mail+x203c22c3a9223e+", "127.0.0.1:3", weight=50, keep=True)
+        client.register("mail+x203c22c3a9223e+", "127.0.0.1:3", weight=50)
         until("it is listed", lambda: 3 in api.statuses(app))
         weights = {port: one["metadata"]["weight"] for (_, port), one in api.instances(f"vips/{quote(app)}").items()}
         assert weights == {1: "100000", 2: "900000", 3: "50"}
@@ -134,7 +134,7 @@ def test_instances_of_the_sdk_are_listed_with_their_overrides_and_splits(member)
     api = Eureka(member.eureka)
     with quorate.Client(member.client) as client:
         for port in 1, 2, 3:
-            client.register("Mixed", f"127.0.0.1:{port}", version=str(port), keep=True)
+            client.register("Mixed", f"127.0.0.1:{port}", version=str(port))
         until("they are listed", lambda: weights() == dict.fromkeys((1, 2, 3), ("UP", None)))
         split(member, "Mixed")
         shares = {1: ("UP", "270"), 2: ("UP", "30"), 3: ("OUT_OF_SERVICE", "0")}

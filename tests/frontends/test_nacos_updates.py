@@ -49,7 +49,7 @@ def test_an_update_reaches_all_members_and_edge_nodes_and_outlasts_a_registratio
 
 def test_an_update_undoes_neither_an_override_nor_an_sdks_draining(servers, members):
     api, client = Nacos(members[0].nacos), servers.enter_context(quorate.Client(members[0].client))
-    client.register("mixed", "127.0.0.1:2", keep=True).update(status="draining")
+    client.register("mixed", "127.0.0.1:2").update(status="draining")
     for port in 3, 4:
         api.instance("POST", "mixed", port, enabled="false")
     cli(members[0], "override", "out", "--service", "mixed", "--instance", "127.0.0.1:3")

@@ -49,7 +49,7 @@ class Site(contextlib.ExitStack):
         return client
 
     def register(self, service, address, **options):
-        self.registrar.register(service, address, keep=True, **options)
+        self.registrar.register(service, address, **options)
 
     def apply(self, service, **policy):
         """Returns when the policy is in force at every client, also at a later one."""

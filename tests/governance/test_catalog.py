@@ -131,7 +131,7 @@ def test_a_dry_run_shows_the_shift_of_traffic_and_empty_routes(server):
         def previewed():
             for _ in range(20):
                 client.pick("shifted").report(quorate.Outcome.OK)
-            [preview] = apply(server, text + "callers: {deny: [web]}\n", "--dry-run")["previews"]
+            [preview] = apply(server, text + "callers: {verified: false, deny: [web]}\n", "--dry-run")["previews"]
             return any(one["rate_before"] for one in preview["shifts"]) and preview
 
         preview = until("traffic is reported", previewed)
@@ -189,7 +189,7 @@ def test_wait_counts_all_members_and_policies_outlast_the_quorum(servers):
     first, second, third = servers.cluster("serve", 3)
     stalled = servers.spawn("stalled", QUORATE, "instances", "web", "--watch", "--endpoints", second.url)
     with quorate.Client(first.client) as client, quorate.Client(third.client, ignore_policies=True) as old:
-        client.register("web", "127.0.0.1:1", version="1", keep=True)
+        client.register("web", "127.0.0.1:1", version="1")
         for one in (client, old):
             one.discover("web")
         until("all subscribe", lambda: policy(first, "status", "web")["callers"]["total"] == 3)

@@ -21,7 +21,7 @@ def apply(server, service, subset="canary", *flags, **options):
         "service": service,
         "subsets": {"stable": "version=1", "canary": "version=2"},
         "routes": [{"name": "main", "to": [{"subset": subset}]}],
-        "callers": {"deny": ["crawler"]},
+        "callers": {"verified": False, "deny": ["crawler"]},
     }
     server.quorate("policy", "apply", "-", *flags, stdin=json.dumps(policy), **options)
 
@@ -52,12 +52,15 @@ def is_admitted(client, service, caller):
     return True
 
 
-def test_the_first_pick_and_the_first_admit_obey_and_so_they_do_from_the_cache(server, servers, tmp_path):
+def test_the_first_pick_and_the_first_admit_obey_and_so_they_do_from_the_cache(servers, tmp_path):
+    server = servers.start("serve")
     apply(server, "cached")
-    with quorate.Client(server.client) as provider:
+    with quorate.Client(server.client, request_timeout=1) as provider:
         _instances = register(provider, "cached")
-        for endpoint in (server.client, servers.address()):
-            with quorate.Client(endpoint, cache_dir=tmp_path / "cache", request_timeout=TIMEOUT) as client:
+        for is_up in (True, False):
+            if not is_up:
+                server.kill()
+            with quorate.Client(server.client, cache_dir=tmp_path / "cache", request_timeout=TIMEOUT) as client:
                 assert not is_admitted(client, "cached", "crawler")
                 assert is_admitted(client, "cached", "web")
                 assert picked(client, "cached") == {CANARY}
@@ -73,11 +76,11 @@ def test_admit_subscribes_to_no_instances(server):
         assert is_admitted(client, "provided", "crawler")
 
 
-def test_with_no_server_and_no_cache_admit_opens_until_a_server_is_back(servers):
+def test_with_no_server_and_no_cache_a_program_may_admit_all_until_a_server_is_back(servers):
     server = servers.start("serve")
     apply(server, "shop")
     server.kill()
-    with quorate.Client(server.client, request_timeout=0.5) as client:
+    with quorate.Client(server.client, request_timeout=0.5, admit_without_policy=True) as client:
         assert is_admitted(client, "shop", "crawler")
         server.start()
         until("the deny list is in force", lambda: not is_admitted(client, "shop", "crawler"))
@@ -161,3 +164,18 @@ def test_a_short_lived_program_reports_at_close_under_the_name_of_its_first_regi
         return [float(line.split()[-1]) for line in lines if all(label in line for label in labels)]
 
     until("the report is counted", lambda: calls() == [50])
+
+
+def test_a_new_caller_list_must_say_whom_it_trusts(server):
+    def refusal(service, callers):
+        document = json.dumps({"service": service, "callers": callers})
+        done = server.quorate("policy", "apply", "-", stdin=document, check=False)
+        return done.stderr if done.returncode else None
+
+    for callers in {"allow": ["web"]}, {"deny": ["bot"], "mode": "audit"}:
+        assert "'verified: true'" in refusal("lists/shop", callers)
+        assert "'verified: false'" in refusal("lists/*", callers)
+    assert not refusal("lists/shop", {"allow": ["*"]})
+    assert not refusal("lists/*", {"verified": True})
+    assert not refusal("lists/shop", {"allow": ["web"]})
+    assert "lists/shop" in refusal("lists/*", {"mode": "enforce"})

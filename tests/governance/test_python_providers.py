@@ -108,7 +108,7 @@ def test_caller_lists_and_limits_reject_with_403_and_429(site, interface):
         return {"user": request["QUERY_STRING"] if interface == "wsgi" else request["query_string"].decode()}
 
     limit = {"name": "fair", "match": {"path": {"prefix": "/search"}}, "rate": "1/h", "burst": 1, "per": "labels.user"}
-    site.apply("shop", callers={"allow": ["shop/web"]}, limits=[limit])
+    site.apply("shop", callers={"verified": False, "allow": ["shop/web"]}, limits=[limit])
     address = provider(site, interface, labels=labels, exempt=["/healthz"])
     with httpx.Client(base_url=f"http://{address}", headers={"quorate-caller": "shop/web"}, verify=False) as http:
         http.timeout = TIMEOUT
@@ -165,7 +165,7 @@ def test_an_asgi_handler_counts_until_it_returns_even_if_its_client_has_left(sit
 @pytest.mark.parametrize("mount", ["", "/v1"])
 def test_asgi_paths_are_those_that_callers_send(site, root_path, mount):
     limit = {"name": "exports", "match": {"path": {"exact": f"{mount}/export"}}, "rate": "1/h", "burst": 1}
-    site.apply("shop", callers={"allow": ["shop/web"]}, limits=[limit])
+    site.apply("shop", callers={"verified": False, "allow": ["shop/web"]}, limits=[limit])
     app = starlette_app(site.client(quorate.AsyncClient), None, exempt=f"{mount}/healthz")
     address = site.asgi(Starlette(routes=[Mount(mount, app)]) if mount else app, root_path=root_path)
     assert status(address, f"{mount}/healthz") == 200
@@ -283,7 +283,7 @@ app.wsgi_app = quorate.wsgi.Middleware(app.wsgi_app, lambda: registration.client
 
 @pytest.mark.parametrize("trust", [{}, {"trust_caller_header": True}])
 def test_the_header_is_not_trusted_by_default_if_middleware_hides_a_tls_connection(site, certificates, caplog, trust):
-    site.apply("shop", callers={"allow": ["shop/web"]})
+    site.apply("shop", callers={"verified": False, "allow": ["shop/web"]})
     own, ca = str(certificates / "server.pem"), str(certificates / "ca.pem")
     app = starlette_app(site.client(quorate.AsyncClient), None, **trust)
     app.add_middleware(BaseHTTPMiddleware, dispatch=lambda request, call_next: call_next(request))
@@ -346,7 +346,7 @@ def test_a_chain_keeps_one_lane_and_one_trace(site, request, traced):
     """front (Flask, requests) calls orders (FastAPI, httpx), which calls stock (Flask). Only stock has a lane."""
     spans = request.getfixturevalue("spans") if traced else None
     site.apply("*", lanes={"label": "lane"})
-    site.apply("stock", callers={"allow": ["orders"]})
+    site.apply("stock", callers={"verified": False, "allow": ["orders"]})
 
     def stock(name):
         app = flask.Flask("stock")

@@ -62,16 +62,16 @@ def test_callers_without_an_sdk_count(site, interface):
     if interface == "wsgi":
         client = site.client()
         address = site.wsgi(quorate.wsgi.Middleware(wsgi_app, client, "shop", exempt="/health"))
-        client.register("shop", address, keep=True)
+        client.register("shop", address)
     else:
         client = site.client(quorate.AsyncClient)
         address = site.asgi(quorate.asgi.Middleware(asgi_app, "shop", client, exempt="/health"), lifespan="off")
 
         async def register():
-            await client.register("shop", address, keep=True)
+            await client.register("shop", address)
 
         asyncio.run(register())
-    site.apply("shop", callers={"deny": ["crawler"]})
+    site.apply("shop", callers={"verified": False, "deny": ["crawler"]})
     if interface == "asgi":
         with socket.create_connection(address.split(":")) as leaving:
             leaving.sendall(b"POST /200 HTTP/1.1\r\nHost: shop\r\nContent-Length: 9\r\n\r\n")

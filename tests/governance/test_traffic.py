@@ -186,7 +186,7 @@ def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(clu
     member, witnesses, bystander = cluster[0], [connect(member) for member in cluster], connect(cluster[1])
     for address, workers in [("h:1", 4), ("h:2", 2), ("h:3", 5)]:
         for pid in range(1, workers + 1):
-            bystander.register("forks", address, id=f"{address}#{pid}", keep=True)
+            bystander.register("forks", address, id=f"{address}#{pid}")
     for client in [*witnesses, bystander]:
         discover(client, "forks", 11)
     breaker = {"consecutive_failures": 100_000, "min_requests": 100_000}
@@ -218,7 +218,7 @@ def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(clu
 def test_refusals_and_audits_are_shown_as_text(cluster, connect):
     provider = connect(cluster[0])
     limits = [{"name": "one", "rate": "1/h", "burst": 1}]
-    apply(cluster[0], provider, {"service": "gate", "callers": {"deny": ["bot"], "mode": "audit"}, "limits": limits})
+    apply(cluster[0], provider, {"service": "gate", "callers": {"verified": False, "deny": ["bot"], "mode": "audit"}, "limits": limits})
     provider.admit("gate", caller="default/bot").release()
     for caller in ["default/web", "\x1b[2J"]:
         with pytest.raises(quorate.ResourceExhaustedError):

@@ -1,6 +1,7 @@
 """With authentication on, only the reports of trusted callers eject instances and decide rollouts."""
 
 import json
+import os
 
 import quorate
 from canary import FAST
@@ -12,7 +13,7 @@ POLICY = {
     "subsets": {"stable": "version=1", "canary": "version=2"},
     "routes": [{"name": "main", "to": [{"subset": "canary", "weight": 0}, {"subset": "stable", "weight": 1}]}],
     "rollout": {"route": "main", "subset": "canary", "steps": [50, 100], "hold": "1ms", "min_calls": 30},
-    "callers": {"deny": ["crawler"]},
+    "callers": {"verified": False, "deny": ["crawler"]},
     # The callers' own breakers would leave a failing instance too few calls for a quick test.
     "balance": {"algorithm": "weighted_random"},
     "breaker": {"consecutive_failures": 100_000, "min_requests": 100_000},
@@ -84,3 +85,33 @@ def test_the_right_to_discover_is_not_enough_to_steer_traffic(servers):
     request("/v1/rollouts/shop/resume", {"why": "test"})
     until("a single caller decides the rollout", has_ended)
     assert request("/v1/rollouts/shop")["state"] == "succeeded"
+
+
+def test_a_limit_or_a_report_without_its_right_says_so(servers, caplog):
+    server = servers.start("serve", *FAST, "--bcrypt-cost", 4)
+    limits = [{"name": "total", "rate": "100/s", "scope": "fleet"}]
+    server.quorate("policy", "apply", "-", stdin=json.dumps({"service": "shop", "limits": limits}))
+    server.quorate("persistent", "add", "shop", "h:1")
+    server.quorate("role", "add", "reader")
+    server.quorate("role", "grant-service", "reader", "discover", "shop")
+    for user in "root", "reader":
+        server.quorate("user", "add", user, stdin=PASSWORD + "\n")
+        server.quorate("user", "grant-role", user, user)
+    server.quorate("auth", "enable")
+    root = {"env": os.environ | {"QUORATE_USER": "root", "QUORATE_PASSWORD": PASSWORD}}
+
+    def lacks():
+        client.admit("shop").release()
+        client.pick("shop").report(quorate.Outcome.OK)
+        status = json.loads(server.quorate("policy", "status", "shop", "--output", "json", **root).stdout)
+        return {one["role"]: one["error"] for one in status.get("partial", [])}
+
+    with quorate.Client(server.client, user="reader", password=PASSWORD, request_timeout=60) as client:
+        client.discover("shop")
+        errors = until("the status has both", lambda: len(found := lacks()) == 2 and found)
+        assert "fleet limits" in errors["provider"] and "no ejection" in errors["caller"]
+        assert "user reader needs the right" in server.quorate("policy", "status", "shop", **root).stdout
+        until("the program is told", lambda: all(error in caplog.text for error in errors.values()))
+        server.quorate("role", "grant-service", "reader", "register", "shop", **root)
+        until("the status is clean", lambda: not lacks())
+    assert [caplog.text.count(error) for error in errors.values()] == [1, 1]

@@ -14,6 +14,8 @@ INTERRUPT_INTERVAL = 30
 def pytest_configure():
     # For the servers that tests run as plain commands.
     os.environ.update(SMALL_LOG)
+    # As in the Makefile.
+    os.environ["QUORATE_CACHE_DIR"] = "off"
 
 
 @pytest.hookimpl(wrapper=True)

@@ -129,12 +129,12 @@ def test_caller_lists_apply_to_open_connections(mesh, callers, expected):
     clients = [direct(mesh, mesh.api, "api", file) for file in ("shop.pem", "other.pem", mesh.server.data / "root.pem")]
     for client in clients:
         client.get()
-    enforce(mesh, f"callers: {callers}")
+    enforce(mesh, "callers: " + (callers if "verified" in callers else "{verified: false, " + callers[1:]))
     until("the lists apply", lambda: [client.status() for client in clients] == expected)
 
 
 def test_a_sidecar_counts_as_one_provider_of_a_policy(mesh):
-    enforce(mesh, "callers: {allow: [shop, counted]}")
+    enforce(mesh, "callers: {verified: false, allow: [shop, counted]}")
 
     def providers():
         counts = mesh.json("policy", "status", "api")["providers"]
@@ -172,7 +172,7 @@ def test_rate_limits_match_as_in_an_sdk(mesh):
 def test_only_rejections_of_a_caller_or_a_key_are_marked_as_refusals(mesh):
     enforce(
         mesh,
-        """callers: {deny: [other]}
+        """callers: {verified: false, deny: [other]}
 limits:
 - {name: total, rate: 1/h, burst: 2}
 - {name: keys, rate: 1/h, per: headers.X-Key}""",
@@ -233,7 +233,7 @@ def test_grpc_passes_both_sidecars(mesh):
         until("the call succeeds", lambda: call() == b"hello")
         mesh.apply("policy", "{service: rpc, limits: [{name: all, rate: 1/h}]}")
         until("the call is limited", lambda: call() == grpc.StatusCode.RESOURCE_EXHAUSTED)
-        mesh.apply("policy", "{service: rpc, callers: {deny: [shop]}}")
+        mesh.apply("policy", "{service: rpc, callers: {verified: false, deny: [shop]}}")
         until("the call is denied", lambda: call() == grpc.StatusCode.PERMISSION_DENIED)
 
 
@@ -261,13 +261,13 @@ def test_a_renewed_certificate_is_used_without_a_restart(mesh):
     until("callers see the new certificate", lambda: serial() != old)
     # That ends the sidecar's connections to the server, so the next policy needs the new certificate.
     mesh.quorate("cert", "revoke", "--file", "old.pem")
-    enforce(mesh, "callers: {allow: [shop]}")
+    enforce(mesh, "callers: {verified: false, allow: [shop]}")
     Client(mesh.upstreams["api"]).expect("api")
     mesh.expect_up("api")
 
 
 def test_without_mutual_tls_the_header_names_the_caller_and_the_probe_follows_the_program(mesh):
-    mesh.apply("policy", "{service: plain, callers: {allow: [shop]}}")
+    mesh.apply("policy", "{service: plain, callers: {verified: false, allow: [shop]}}")
     program = mesh.program("plain")
     flags = ["--no-mtls", "--interval", "100ms", "--drain", "1h"]
     sidecar = mesh.sidecar("plain", program.server_port, *flags, credentials=mesh.server.data / "root.pem")

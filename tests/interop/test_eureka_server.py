@@ -101,7 +101,7 @@ def test_instances_move_in_both_directions(peers):
     theirs.register("shop", 1)
     ours.register("shop", 2)
     with quorate.Client(members[2].client, user="app", password=PASSWORD) as client:
-        client.register("shop", "127.0.0.1:3", keep=True)
+        client.register("shop", "127.0.0.1:3")
         agree({1: "UP", 2: "UP", 3: "UP"})
         members[1].kill()
         theirs.http("PUT", "apps/SHOP/host:shop:1/status?value=OUT_OF_SERVICE")

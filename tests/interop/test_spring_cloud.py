@@ -39,7 +39,7 @@ def test_all_three_call_each_other_and_a_configuration_is_refreshed_through_the_
         programs[name].until(f"{name} returns {text}", check, 4 * TIMEOUT)
 
     def call_each_other(service):
-        client.register(service, f"127.0.0.1:{Backend(servers, service).port}", keep=True)
+        client.register(service, f"127.0.0.1:{Backend(servers, service).port}")
         for name in addresses:
             for other in service, *addresses:
                 responds(name, f"call/{other}", other)

@@ -132,7 +132,7 @@ def test_a_workload_logs_in_with_its_service_account(servers, tls):  # noqa: F81
 
     (file := servers.directory / "token").write_text(token("shop", "quorate"))
     with quorate.Client([server.client], user="shop", password_file=file, request_timeout=TIMEOUT) as client:
-        client.register("shop", "127.0.0.1:1", keep=True)
+        client.register("shop", "127.0.0.1:1")
         assert "not for the audience" in log_in(token("shop"))["message"]
         assert "not bound" in log_in(token("cart", "quorate"))["message"]
 
@@ -171,7 +171,7 @@ def test_any_member_finishes_a_login_and_only_a_change_needs_a_quorum(servers):
     one.start().wait(quorum=False)
     assert call(one, "/v1/me", token=sign_in(one)[1]["token"])[1]["roles"] == ["dev"]
     with quorate.Client([one.client], user="shop", password=issuer.account_token(), request_timeout=TIMEOUT) as client:
-        client.register("shop", "127.0.0.1:1", keep=True)
+        client.register("shop", "127.0.0.1:1")
     issuer.person = person("ann")
     status, response = sign_in(one)
     assert (status, "needs a quorum" in response["message"]) == (503, True)

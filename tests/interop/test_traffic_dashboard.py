@@ -38,7 +38,7 @@ def test_every_traffic_panel_has_numbers(servers):
     with Service([server], "shop") as service:
         service.enter_context(service.client.register("shop", "127.0.0.1:3", version="1", ttl=600))
         tolerant = {"balance": {"algorithm": "weighted_random"}, "breaker": {"consecutive_failures": 1000}}
-        apply(server, service.document(hold="1h") | tolerant | {"callers": {"deny": ["bot"]}})
+        apply(server, service.document(hold="1h") | tolerant | {"callers": {"verified": False, "deny": ["bot"]}})
         service.rollout("start")
         callers = [service.enter_context(quorate.Client(server.client)) for _ in range(3)]
         for caller in callers:

@@ -165,7 +165,7 @@ def test_a_rejection_says_whether_it_concerns_only_its_caller(relay, server):
         {"name": "fair", "match": {"path": {"exact": "/fair"}}, "per": "headers.x-user", **hourly},
         {"name": "total", "match": {"path": {"exact": "/total"}}, **hourly},
     ]
-    apply(server, "relay", callers={"deny": ["crawler"]}, limits=limits)
+    apply(server, "relay", callers={"verified": False, "deny": ["crawler"]}, limits=limits)
 
     def rejection(path, **headers):
         status, headers, text = relay.get(path, **headers)

@@ -19,7 +19,7 @@ POLICY = {
             "to": [{"subset": "canary", "weight": 25}, {"subset": "stable", "weight": 75}],
         }
     ],
-    "callers": {"allow": ["go", "python", "node"]},
+    "callers": {"verified": False, "allow": ["go", "python", "node"]},
 }
 
 

@@ -43,7 +43,7 @@ CLIENT: Names = {
         "Options.{}",
         "namespace cache_dir request_timeout connect_timeout algorithm balancer client_name static_instances majority "
         "tls_ca tls_cert tls_key tls_server_name credentials user password password_file token backup_endpoints "
-        "backup_credentials caller zone ignore_policies",
+        "backup_credentials caller zone ignore_policies admit_without_policy",
     ),
     **members(
         "{}",

@@ -93,7 +93,7 @@ GROUPS: dict[str, list[Row]] = {
         row("open.backup_credentials", "Builder::backup_credentials", "Client(backup_credentials)", "Client(backupCredentials)", "quorate_client_options_t.backup_credentials"),
         *(
             row(f"open.{name}", f"Builder::{name}", f"Client({name})", f"Client({node or name})", f"quorate_client_options_t.{name}")
-            for name, node in (("caller", ""), ("zone", ""), ("ignore_policies", "ignorePolicies"))
+            for name, node in (("caller", ""), ("zone", ""), ("ignore_policies", "ignorePolicies"), ("admit_without_policy", "admitWithoutPolicy"))
         ),
         row("connected", "Client::connected", "Client.connected", "Client.connected", "quorate_client_connected"),
         row("close", "Client::close", "Client.close", "Client.close", "quorate_client_close"),
@@ -427,13 +427,13 @@ BESIDE: dict[str, dict[str, str]] = {
     "Python": {
         "Lock.name": "The name of a lock that is not acquired yet.",
         "Election.name": "The name that the election was created with.",
-        "*(keep)": "Holds the result without a variable. Otherwise, dropping the last reference releases it.",
+        "*(keep)": "With `False`, dropping the last reference releases the result.",
         "Lock.release": "Releases the lock that this object acquired, without its guard.",
     },
     "asyncio": {
         "Lock.name": "The name of a lock that is not acquired yet.",
         "Election.name": "The name that the election was created with.",
-        "*(keep)": "Holds the result without a variable. Otherwise, dropping the last reference releases it.",
+        "*(keep)": "With `False`, dropping the last reference releases the result.",
         "Lock.release": "Releases the lock that this object acquired, without its guard.",
         "*(cancel_on_loss)": "Cancels the task when the lock or leadership is lost; a thread cannot be cancelled.",
     },

@@ -87,7 +87,7 @@ def test_announcements_need_the_keys_rights_and_are_bounded(servers):
         until("it is named", lambda: HOST in as_root(server, "locks").stdout)
 
     # Two locks with one lease, as etcd's clients take them.
-    lease = client.lease(600, keep=True)
+    lease = client.lease(600)
     key, other = f"job/a/{lease.id:x}", f"job/b/{lease.id:x}"
     for one in (key, other):
         client.put(one, "", lease=lease)

@@ -130,7 +130,7 @@ class Load(contextlib.ExitStack):
         service = self.name()
         options = {"namespace": self.name(), "selectors": {service: f"subset=1,zone={self.name()}"}}
         with self.client(self.users[-1][0], self.member.client, **options) as client:
-            client.register(service, "127.0.0.1:1", keep=True)
+            client.register(service, "127.0.0.1:1")
             client.discover(service)
 
     def resident_session(self):
@@ -143,11 +143,11 @@ class Load(contextlib.ExitStack):
     def dropped_session(self):
         with proxy(self.member.client, close=reset) as address:
             client = self.client(self.users[-1][0], address)
-            client.register(service := self.name(), "127.0.0.1:1", ttl=5, keep=True)
+            client.register(service := self.name(), "127.0.0.1:1", ttl=5)
             client.discover(service)
-            revision = client.put(key := f"churn/{self.name()}", "", lease=client.lease(30, keep=True)).revision
+            revision = client.put(key := f"churn/{self.name()}", "", lease=client.lease(30)).revision
             next(watch := client.watch(key, start_revision=revision))
-            client.try_lock(f"churn/{self.name()}", ttl=30, keep=True)
+            client.try_lock(f"churn/{self.name()}", ttl=30)
         watch.close()
         # Closing waits for the server, which it no longer reaches.
         threading.Thread(target=client.close, daemon=True).start()
@@ -183,7 +183,7 @@ class Load(contextlib.ExitStack):
 
     def traffic(self):
         with self.client(self.users[-1][0], self.member.client, caller=self.name()) as client:
-            client.register(service := self.name(), "127.0.0.1:1", keep=True)
+            client.register(service := self.name(), "127.0.0.1:1")
             next(view for view in client.watch_service(service) if client.discover(service).instances)
             for outcome in (quorate.Outcome.OK, quorate.Outcome.FAIL):
                 client.pick(service).report(outcome)

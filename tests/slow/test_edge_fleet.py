@@ -52,7 +52,7 @@ async def provide(endpoints, numbers, stack):
             client = await stack.enter_async_context(quorate.AsyncClient(endpoints, request_timeout=120))
         batch = numbers[start : start + 200]
         await asyncio.gather(
-            *(client.register(f"s{one // PER_SERVICE}", f"h{one}:80", ttl=TTL, keep=True) for one in batch)
+            *(client.register(f"s{one // PER_SERVICE}", f"h{one}:80", ttl=TTL) for one in batch)
         )
 
 
@@ -102,7 +102,7 @@ def test_no_view_shrinks_in_a_fleet(servers):
             done.set()
             await consuming
             # The views are still current.
-            readers[1][0].register(readers[1][1], "new:80", keep=True)
+            readers[1][0].register(readers[1][1], "new:80")
             expect(nodes[2], readers[1][1], "new:80", *(f"h{PER_SERVICE + one}:80" for one in range(PER_SERVICE)))
 
     asyncio.run(scenario())
@@ -121,7 +121,7 @@ def test_an_edge_node_takes_many_clients(servers):
     with contextlib.ExitStack() as stack:
         clients = [stack.enter_context(quorate.Client(node.client)) for _ in range(CLIENTS)]
         for number, client in enumerate(clients):
-            client.register(f"s{number % 100}", f"h{number}:80", ttl=TTL, keep=True)
+            client.register(f"s{number % 100}", f"h{number}:80", ttl=TTL)
         for number, client in enumerate(clients):
             for service in range(number % 10, 100, 10):
                 expected = len(range(service, CLIENTS, 100))
@@ -141,6 +141,6 @@ def test_a_cluster_takes_many_data_nodes(servers):
     first, second = edge(servers, voter), edge(servers, voter)
     with quorate.Client(first.client) as client:
         for number in range(100):
-            client.register(f"s{number}", "10.0.0.1:80", keep=True)
+            client.register(f"s{number}", "10.0.0.1:80")
         for number in range(100):
             expect(second, f"s{number}", "10.0.0.1:80")

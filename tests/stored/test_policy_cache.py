@@ -21,7 +21,7 @@ POLICY = {
     "service": "shop",
     "subsets": {"stable": "version=1", "canary": "version=2"},
     "routes": [{"name": "main", "to": [{"subset": "canary"}], "call": {"timeout": "2s"}}],
-    "callers": {"deny": ["crawler"]},
+    "callers": {"verified": False, "deny": ["crawler"]},
 }
 
 

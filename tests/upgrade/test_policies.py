@@ -38,7 +38,7 @@ def apply(member, canary):
                 "to": [{"subset": "canary", "weight": canary}, {"subset": "stable", "weight": 100 - canary}],
             }
         ],
-        "callers": {"allow": ["nobody"]},
+        "callers": {"verified": False, "allow": ["nobody"]},
         "limits": [{"name": "total", "rate": "1/s", "scope": "fleet"}],
     }
     member.quorate("policy", "apply", "-", stdin=json.dumps(policy))

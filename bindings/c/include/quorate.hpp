@@ -1551,6 +1551,7 @@ struct Options {
   std::optional<std::string> backup_credentials = {};
   std::optional<std::string> caller = {}, zone = {};
   bool ignore_policies = false;
+  bool admit_without_policy = false;
 };
 
 struct ServerStatus {
@@ -1599,6 +1600,7 @@ class Client {
     options.caller = detail::optional_text(given.caller);
     options.zone = detail::optional_text(given.zone);
     options.ignore_policies = given.ignore_policies;
+    options.admit_without_policy = given.admit_without_policy;
     std::vector<quorate_setting_t> settings;
     for (const auto &[name, value] : given.balancer) settings.push_back({detail::text(name), value});
     options.balancer = settings.data();

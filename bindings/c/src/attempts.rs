@@ -181,7 +181,8 @@ pub unsafe extern "C" fn quorate_attempts_retry(
 }
 
 /// Declares, before the first pick, that the program can run two attempts of this call at once. The
-/// call is hedged if it is `idempotent` and the policy's `hedge` is set, or else `by_default`.
+/// policy's `hedge` decides, or else `by_default`. Only a call that is safe to race is hedged: one that
+/// is `idempotent` and has a read's method, or one with the label `quorate.safe_to_race` set to `true`.
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
 #[unsafe(no_mangle)]

@@ -155,8 +155,8 @@ pub struct quorate_client_options_t {
     /// The namespace of services. NULL, the default, is `default`, or QUORATE_NAMESPACE if there
     /// are no endpoints either.
     pub default_namespace: *const c_char,
-    /// A directory in which discovered services survive a restart of this program. NULL, the
-    /// default: they are kept in memory only.
+    /// The directory in which services, policies and configurations survive a restart of this program,
+    /// or "off". NULL is QUORATE_CACHE_DIR, or else `quorate` in the user's cache directory.
     pub cache_dir: *const c_char,
     /// What this program calls itself, for people who read the servers' logs. NULL is a default.
     pub client_name: *const c_char,
@@ -218,6 +218,9 @@ pub struct quorate_client_options_t {
     /// Not 0: picks and admission behave as if no service had a policy. QUORATE_IGNORE_POLICIES does
     /// the same.
     pub ignore_policies: i32,
+    /// Not 0: admission accepts every call while no server is reachable and the disk cache lacks the
+    /// policy. QUORATE_ADMIT_WITHOUT_POLICY does the same.
+    pub admit_without_policy: i32,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -256,6 +259,7 @@ unsafe impl Options for quorate_client_options_t {
             caller: ptr::null(),
             zone: ptr::null(),
             ignore_policies: 0,
+            admit_without_policy: 0,
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
         }
     }
@@ -300,6 +304,7 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
             )?)
             .algorithm(algorithm(options.algorithm)?)
             .ignore_policies(options.ignore_policies != 0)
+            .admit_without_policy(options.admit_without_policy != 0)
             .majority(options.majority != 0);
         for (service, selector) in labels(options.selectors, options.selector_count)? {
             builder = builder.selector(service, selector);

@@ -340,7 +340,8 @@ pub unsafe extern "C" fn quorate_registration_notify(
 
 /// Has the instance's health checked, in the place of any check before: puts a QUORATE_EVENT_CHECK
 /// with `user_data` into the queue now, and `interval_ms` (10 ms to 1 h) after each
-/// quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy.
+/// quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy,
+/// and the next event then comes about 10 s later.
 /// When the instance is gone, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
 ///
 /// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_NOT_FOUND, QUORATE_CLOSED.

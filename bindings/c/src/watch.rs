@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{self, Options, bytes, initialise, invalid, place, text};
+use crate::cancel::block_for;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
@@ -251,7 +252,10 @@ pub unsafe extern "C" fn quorate_watch_options_init(
 /// QUORATE_EVENT_END, with QUORATE_OUT_OF_RANGE if the history it needs was compacted away.
 /// `options` may be NULL. Free the watch with quorate_watch_free().
 ///
-/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+/// Without a start revision, this call waits for a server, at most for the request timeout. The watch
+/// then delivers every later write.
+///
+/// Errors: QUORATE_INVALID_ARGUMENT, QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CLOSED.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_watch(
     client: *const quorate_client_t,
@@ -281,11 +285,10 @@ pub unsafe extern "C" fn quorate_watch(
             if given.previous != 0 {
                 options = options.previous();
             }
+            let watch = block_for(runtime::until_exit(client.watch(key, options)), None, None)?;
             let runtime = runtime::handle()?;
             let _inside = runtime.enter();
-            let batches = client
-                .watch(key, options)?
-                .map(|batch| batch.map(Event::Keys));
+            let batches = watch.map(|batch| batch.map(Event::Keys));
             let batches = batches.take_until(runtime::exit_begun());
             place.put(give(Source::follow(queue, user_data, batches)?));
             Ok(())

@@ -291,7 +291,7 @@ func TestDeadlineOfARunningStreamIsNoFailure(t *testing.T) {
 
 func TestAdmission(t *testing.T) {
 	bothKinds(t, func(t *testing.T, s *kit.Service, call call) {
-		s.Apply("callers: {allow: [web]}\nlimits: [{name: slow, rate: 1/h}]")
+		s.Apply("callers: {verified: false, allow: [web]}\nlimits: [{name: slow, rate: 1/h}]")
 		seen := make(chan string, 1)
 		address := serve(t, func(ctx context.Context) error {
 			seen <- fmt.Sprint(metadata.ValueFromIncomingContext(ctx, quorate.CallerHeader), quorate.BaggageFromContext(ctx))
@@ -342,7 +342,7 @@ func TestARefusalIsPassedOn(t *testing.T) {
 	bothKinds(t, func(t *testing.T, s *kit.Service, call call) {
 		behind := kit.NewService(t)
 		behind.Name += "-behind"
-		behind.Apply("callers: {deny: [web]}")
+		behind.Apply("callers: {verified: false, deny: [web]}")
 		behind.Add(serve(t, succeed, kit.Must(quorategrpc.ServerOptions(behind.Client, behind.Name, nil))...), nil)
 		downstream := dial(t, behind, nil)
 		handlers := make(chan handler, 1)

@@ -39,7 +39,7 @@ func TestRejections(t *testing.T) {
 	_, err := quoratehttp.Middleware(s.Client, "no such name", nil)
 	kit.Equal(t, "an invalid name", errors.Is(err, quorate.ErrInvalidArgument), true)
 
-	s.Apply("callers: {allow: [web]}\nlimits: [{name: exports, match: {path: {prefix: /api/export}}, rate: 1/h, per: labels.user}]")
+	s.Apply("callers: {verified: false, allow: [web]}\nlimits: [{name: exports, match: {path: {prefix: /api/export}}, rate: 1/h, per: labels.user}]")
 	handler := admitting(s, &quoratehttp.MiddlewareOptions{
 		Exempt: []string{"/api/healthz"},
 		Labels: func(r *http.Request) map[string]string { return map[string]string{"user": r.FormValue("user")} },

@@ -25,6 +25,7 @@ pub(crate) struct RawOptions {
     connect_timeout: Option<i64>,
     majority: bool,
     ignore_policies: bool,
+    admit_without_policy: bool,
     balancer: HashMap<String, String>,
     selectors: HashMap<String, String>,
     static_instances: HashMap<String, Vec<RawInstance>>,
@@ -37,6 +38,7 @@ impl RawOptions {
             .backup_endpoints(self.backup_endpoints)
             .majority(self.majority)
             .ignore_policies(self.ignore_policies)
+            .admit_without_policy(self.admit_without_policy)
             .with_duration(
                 "requestTimeout",
                 self.request_timeout,

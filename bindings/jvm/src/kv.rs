@@ -50,7 +50,11 @@ impl RawClient {
             .start_revision(start_revision)
             .with_flag(prefix, WatchOptions::prefix)
             .with_flag(previous, WatchOptions::previous);
-        Ok(RawStream::new(self.client.watch(key, options)?))
+        Ok(RawStream::new(self.client.start_watch(key, options)?))
+    }
+
+    fn watches_started(&self) -> Result<i64> {
+        self.run(|client| async move { client.watches_started().await })
     }
 }
 

@@ -46,7 +46,7 @@ import { register } from './registration.js';
 import type { RegisterOptions, Registration } from './registration.js';
 import { Schedule } from './schedule.js';
 import type { ScheduleOptions } from './schedule.js';
-import { Stream } from './stream.js';
+import { awaitable, Stream } from './stream.js';
 import { testing } from './testing.js';
 import { leaseId, RANGE, transaction, writing } from './txn.js';
 import type { Bytes, LeaseLike, PutOptions, RangeOptions, Txn } from './txn.js';
@@ -56,7 +56,8 @@ import { withLazyView } from './views.js';
 export interface ClientOptions {
   /** That of services; by default `QUORATE_NAMESPACE` if no servers are given, or else `default`. */
   namespace?: string | undefined;
-  /** Where discovered services survive a restart of this program; in memory only by default. */
+  /** The directory in which services, policies and configurations survive a restart of this program, or `off`.
+   * Default: `QUORATE_CACHE_DIR`, or else `quorate` in the user's cache directory. */
   cacheDir?: string | undefined;
   /** Milliseconds a call may take, failover included; 5,000 by default. */
   requestTimeoutMs?: Duration | undefined;
@@ -117,6 +118,9 @@ export interface ClientOptions {
   zone?: string | undefined;
   /** Picks and `admit` behave as if no service had a policy. `QUORATE_IGNORE_POLICIES` also turns this on. */
   ignorePolicies?: boolean | string | undefined;
+  /** `admit` accepts every call while no server is reachable and the disk cache lacks the policy.
+   * `QUORATE_ADMIT_WITHOUT_POLICY` also turns this on. */
+  admitWithoutPolicy?: boolean | string | undefined;
 }
 
 const SECURITY = [
@@ -147,6 +151,7 @@ const OPTIONS = [
   'caller',
   'zone',
   'ignorePolicies',
+  'admitWithoutPolicy',
   ...SECURITY,
 ] as const;
 
@@ -504,14 +509,19 @@ export class Client implements AsyncDisposable {
 
   /** Every change of a key, or of all keys that begin with it, in order and without gaps, from now
    * or from `startRevision` on. Fails with `OutOfRangeError` if the history it needs was compacted
-   * away. */
-  watch(key: Bytes, options?: WatchOptions): Stream<WatchBatch> {
+   * away.
+   *
+   * Await it before whatever causes the writes: it delivers every write that begins after that. */
+  watch(key: Bytes, options?: WatchOptions): Stream<WatchBatch> & PromiseLike<Stream<WatchBatch>> {
     const { prefix, startRevision, previous, signal } = known(options, [
       'prefix',
       'startRevision',
       'previous',
       'signal',
     ]);
-    return new Stream(call(() => this.#core.watch(key, prefix, startRevision, previous)), signal);
+    const stream = new Stream<WatchBatch>(call(() => this.#core.watch(key, prefix, startRevision, previous)), signal);
+    return awaitable(stream, async () => {
+      if (!startRevision) await run((cancel) => this.#core.watchesStarted(cancel), signal);
+    });
   }
 }

@@ -7,7 +7,7 @@ import { call, native } from './native.js';
 export type Duration = number | string;
 
 /** The options that may be text. A time is recognized by a name that ends in `Ms`. */
-type MayBeText = `${string}Ms` | 'weight' | 'maxDeliveries' | 'opensAtSize' | 'concurrency' | 'majority' | 'ignorePolicies';
+type MayBeText = `${string}Ms` | 'weight' | 'maxDeliveries' | 'opensAtSize' | 'concurrency' | 'majority' | 'ignorePolicies' | 'admitWithoutPolicy';
 
 /** Options in which that text is parsed. */
 export type Parsed<T> = { [K in keyof T]: K extends MayBeText ? Exclude<T[K], string> : T[K] };
@@ -47,7 +47,7 @@ export function known<T extends object>(options: T | undefined, names: readonly 
     if (typeof value !== 'string') continue;
     if (name.endsWith('Ms')) parsed = { ...parsed, [name]: milliseconds(name, value) };
     if (name === 'weight' || name === 'maxDeliveries' || name === 'opensAtSize' || name === 'concurrency') parsed = { ...parsed, [name]: count(name, value) };
-    if (name === 'majority' || name === 'ignorePolicies') parsed = { ...parsed, [name]: call(() => native.parseBoolean(name, value)) };
+    if (['majority', 'ignorePolicies', 'admitWithoutPolicy'].includes(name)) parsed = { ...parsed, [name]: call(() => native.parseBoolean(name, value)) };
   }
   return parsed as Parsed<Partial<T>>;
 }

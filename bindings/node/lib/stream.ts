@@ -103,3 +103,22 @@ export class Stream<T> extends EventEmitter<StreamEvents<T>> implements AsyncIte
     this.close();
   }
 }
+
+/** @internal Lets `await` wait until a stream is open. A failure closes it. */
+export function awaitable<T>(stream: Stream<T>, opened: () => Promise<void>): Stream<T> & PromiseLike<Stream<T>> {
+  const then: PromiseLike<Stream<T>>['then'] = (resolve, reject) =>
+    opened()
+      .then(
+        () => {
+          // A promise cannot resolve to something that has `then`.
+          Reflect.deleteProperty(stream, 'then');
+          return stream;
+        },
+        (error: unknown) => {
+          stream.close();
+          throw error;
+        },
+      )
+      .then(resolve, reject);
+  return Object.assign(stream, { then });
+}

@@ -163,6 +163,8 @@ export declare class Core {
   txn(txn: Transaction, cancel?: Cancel | undefined | null): Promise<TxnResult>
   /** Forgets all versions older than a revision. */
   compact(revision: number, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Waits until all watches so far have a start revision. */
+  watchesStarted(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Every change of a key, or of all keys that begin with it. */
   watch(key: string | Uint8Array, prefix?: boolean | undefined | null, startRevision?: number | undefined | null, previous?: boolean | undefined | null): Stream
   /** The service that this program calls as, `namespace/name`. */
@@ -618,6 +620,8 @@ export interface CoreOptions {
   zone?: string
   /** Picks and admission behave as if no service had a policy. */
   ignorePolicies?: boolean
+  /** Admission accepts every call while the policy cannot be known. */
+  admitWithoutPolicy?: boolean
 }
 
 /** Deletes a key. */

@@ -64,6 +64,8 @@ pub struct CoreOptions {
     pub zone: Option<String>,
     /// Picks and admission behave as if no service had a policy.
     pub ignore_policies: Option<bool>,
+    /// Admission accepts every call while the policy cannot be known.
+    pub admit_without_policy: Option<bool>,
 }
 
 impl CoreOptions {
@@ -72,6 +74,7 @@ impl CoreOptions {
             .endpoints(self.endpoints)
             .backup_endpoints(self.backup_endpoints.unwrap_or_default())
             .ignore_policies(self.ignore_policies.unwrap_or_default())
+            .admit_without_policy(self.admit_without_policy.unwrap_or_default())
             .majority(self.majority.unwrap_or_default());
         if let Some(value) = self.caller {
             builder = builder.caller(value);

@@ -147,7 +147,7 @@ test('the server interceptor denies, limits, and counts a cancelled call until i
   };
   await grpcInstance(service, handlers, { interceptors: [serverInterceptor(client, grpc, service, { labels })] });
   const shop = stub(service);
-  await apply(service, { callers: { deny: ['web'] } });
+  await apply(service, { callers: { verified: false, deny: ['web'] } });
   await assert.rejects(unary(shop), { code: PERMISSION_DENIED });
 
   const hourly = { name: 'hourly', rate: '1/h', burst: 1, match: { labels: { user: ['7'] } } };
@@ -187,7 +187,7 @@ test('a status that passes a refusal on is marked', async () => {
   const [service, behind] = [name(), name()];
   const admitting = (one) => ({ interceptors: [serverInterceptor(client, grpc, one)] });
   await grpcInstance(behind, replying('fine'), admitting(behind));
-  await apply(behind, { callers: { deny: ['web'] } });
+  await apply(behind, { callers: { verified: false, deny: ['web'] } });
   const downstream = stub(behind);
   const handlers = {
     get: ({ metadata }, reply) => unary(downstream).catch(() => reply({ code: Number(metadata.get('x-code')) })),

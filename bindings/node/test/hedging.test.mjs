@@ -10,7 +10,7 @@ import { name, until } from './server.mjs';
 const WARM = 16;
 
 /** Warms a route. `held` gets the responses of its further requests, for the test to end. */
-async function late(call, policy, method = 'PUT') {
+async function late(call, policy, method = 'OPTIONS') {
   const service = name();
   const held = [];
   let quick = WARM;
@@ -64,11 +64,11 @@ for (const [way, adapter] of Object.entries(adapters)) {
     }
   });
 
-  test(`${way}: only a call that may run twice is hedged, and only on request`, async () => {
+  test(`${way}: only a read is hedged, and only on request`, async () => {
     for (const [method, hedge, policy] of [
-      ['POST', true, {}],
-      ['PUT', undefined, {}],
-      ['PUT', true, { hedge: false }],
+      ['PUT', true, {}],
+      ['OPTIONS', undefined, {}],
+      ['OPTIONS', true, { hedge: false }],
     ]) {
       const { send, held } = await late(adapter({ hedge }), policy, method);
       const result = send();
@@ -99,7 +99,7 @@ test('grpc: the first good response wins, or else the last, and a cancellation e
       else held.push({ reply, request: call.request, over: once(call, 'cancelled') });
     };
     for (let made = 0; made < 3; made++) await grpcInstance(service, handler);
-    const shop = stub(service, { idempotent: true, hedge: true, retries: 1 });
+    const shop = stub(service, { idempotent: true, labels: { 'quorate.safe_to_race': 'true' }, hedge: true, retries: 1 });
     for (let made = 0; made < WARM; made++) await unary(shop);
     let call;
     const result = new Promise((resolve) => {

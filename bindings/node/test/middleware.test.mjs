@@ -65,7 +65,7 @@ for (const [framework, make] of Object.entries(frameworks)) {
   };
 
   test(`${framework}: a denied caller gets 403, except on an exempt path`, async () => {
-    const { url } = await start({ callers: { allow: ['web'] } }, { exempt: ['/api/health'] });
+    const { url } = await start({ callers: { verified: false, allow: ['web'] } }, { exempt: ['/api/health'] });
     const as = (caller, path = '') => fetch(url + path, { headers: { 'quorate-caller': caller } });
     assert.equal(await (await as('default/web')).text(), 'fine');
     for (const caller of ['crawler', '', '//']) {
@@ -153,7 +153,7 @@ for (const [framework, make] of Object.entries(frameworks)) {
   test(`${framework}: an entry point removes an outsider's lane and name, and sets its own lane`, async () => {
     const handle = ({ headers }) => `${currentLane()} ${laneAndRest(headers.baggage)} ${headers['quorate-caller']}`;
     const laneAndRest = (baggage) => baggage.split(',').sort();
-    const policy = { callers: { deny: ['crawler'] } };
+    const policy = { callers: { verified: false, deny: ['crawler'] } };
     const inner = await start(policy, {}, handle);
     const entry = await start(policy, { entry: true, lane: ({ headers }) => headers['x-test'] }, handle);
     const post = async ({ url }, more) => {
@@ -188,7 +188,7 @@ test('under mutual TLS, only a verified certificate names the caller', needsOpen
   const own = certificate('IP:127.0.0.1');
   const names = ['web', 'crawler', 'web'].map((one) => `URI:spiffe://quorate/ns/default/service/${one}`);
   const [web, crawler, unverified, nameless] = [...names, 'DNS:web'].map(certificate);
-  await apply(service, { callers: { allow: ['web'] } });
+  await apply(service, { callers: { verified: false, allow: ['web'] } });
   const start = (tls, options) => {
     const admit = middleware(client, service, options);
     return listen(

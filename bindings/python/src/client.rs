@@ -133,6 +133,7 @@ impl Core {
         caller: Option<String>,
         zone: Option<String>,
         ignore_policies: &Bound<'_, PyAny>,
+        admit_without_policy: &Bound<'_, PyAny>,
     ) -> PyResult<Self> {
         let mut builder = security
             .apply(Client::builder())?
@@ -140,6 +141,10 @@ impl Core {
             .backup_endpoints(backup_endpoints)
             .majority(arguments::boolean("majority", majority)?)
             .ignore_policies(arguments::boolean("ignore_policies", ignore_policies)?)
+            .admit_without_policy(arguments::boolean(
+                "admit_without_policy",
+                admit_without_policy,
+            )?)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
             .algorithm(arguments::algorithm(algorithm)?);
@@ -568,6 +573,13 @@ impl Core {
         ))
     }
 
+    fn watches_started(&self) -> PyResult<Operation> {
+        let client = self.client()?.clone();
+        Ok(Operation::unit(
+            async move { client.watches_started().await },
+        ))
+    }
+
     fn watch(
         &self,
         key: Bytes,
@@ -582,7 +594,7 @@ impl Core {
         if previous {
             options = options.previous();
         }
-        let batches = self.client()?.watch(key.0, options);
+        let batches = self.client()?.start_watch(key.0, options);
         let batches = batches.map_err(|error| raise(&error))?;
         Ok(Stream::new(batches, values::watch_batch))
     }

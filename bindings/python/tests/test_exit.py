@@ -57,7 +57,7 @@ ENDINGS = {
     ),
     "a pool's child": (
         "import concurrent.futures, multiprocessing\n"
-        "def hold(): quorate.Client(address).lock(name, ttl=60).acquire(keep=True)\n"
+        "def hold(): quorate.Client(address).lock(name, ttl=60).acquire()\n"
         "import warnings; warnings.simplefilter('ignore', DeprecationWarning)\n"
         "with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context('fork')) as pool:\n"
         "    pool.submit(hold).result()"

@@ -83,7 +83,7 @@ def test_the_child_is_told_by_everything_held(server: Server, name: str) -> None
 def test_a_client_and_its_handles_work_in_the_child(server: Server, client: Client, name: str) -> None:
     closed, awaited = Client(server.client), AsyncClient(server.client)
     closed.close()
-    client.register(name, "127.0.0.1:81", keep=True)
+    client.register(name, "127.0.0.1:81")
     client.discover(name)
     service, lock = client.service(name), client.lock(name, shared=True)
     queue, barrier = client.queue(name + "q"), client.barrier(name + "b")
@@ -296,7 +296,7 @@ def look():
         inherited = "usable"
     except quorate.ForkedClientError as error:
         inherited = error.code
-    preloaded.lock(name + "-child", ttl=3600, shared=True).acquire(keep=True)
+    preloaded.lock(name + "-child", ttl=3600, shared=True).acquire()
     return [inherited, mine.get("celery-" + name).value.decode()]
 """
 

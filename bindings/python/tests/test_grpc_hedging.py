@@ -53,7 +53,7 @@ class Late:
         for _ in range(3):
             stack.callback((provider := Holding(self.held)).stop)
             stack.enter_context(client.register(name, provider.address))
-        options = {"idempotent": True, "retries": 1, **options}
+        options = {"idempotent": True, "labels": {"quorate.safe_to_race": "true"}, "retries": 1, **options}
         self.channel = side.channel(balancer, interceptors=interceptors(side) if is_intercepted else (), **options)
         until("the caller knows them", lambda: len(side.run(side.client.discover, name).instances) == 3)
         self.warm()
@@ -217,12 +217,12 @@ def test_the_callers_mistakes_end_a_hedged_call_like_any_other(late):
     [
         ("unary_unary", {}, {}),
         ("unary_unary", {"hedge": True}, {"hedge": False}),
-        ("unary_unary", {"idempotent": lambda path: False}, {"hedge": True}),
+        ("unary_unary", {"labels": None}, {"hedge": True}),
         ("unary_stream", {}, {"hedge": True}),
         ("stream_unary", {}, {"hedge": True, "retry_on": ["timeout"]}),
     ],
 )
-def test_only_an_idempotent_unary_call_is_hedged_and_only_on_request(late, server, name, kind, options, policy, caplog):
+def test_only_a_marked_unary_call_is_hedged_and_only_on_request(late, server, name, kind, options, policy, caplog):
     apply_policy(server, name, call={"attempts": 2, **policy})
     route = late(**options)
     call = route.start(kind)

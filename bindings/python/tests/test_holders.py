@@ -50,14 +50,14 @@ def test_closing_by_the_owner_releases_at_once_and_in_silence(server, client, na
 
 def test_a_guard_in_doubt_expires(server, client, name):
     holder = Client(server.client)
-    holder.lock(name, ttl=3).acquire(keep=True)
+    holder.lock(name, ttl=3).acquire()
     in_thread(holder.close)
     until_free(client, name)
 
 
 def test_the_end_of_the_acquiring_thread_gives_the_closer_no_right(server, client, name):
     holder = Client(server.client)
-    in_thread(lambda: holder.lock(name, ttl=600).acquire(keep=True))
+    in_thread(lambda: holder.lock(name, ttl=600).acquire())
     holder.close()
     assert keys(client, name) == 1
 

@@ -32,7 +32,7 @@ class Httpx2(Httpx):
 class Late:
     """A warm route, whose further requests each wait for the test to give them a status."""
 
-    def __init__(self, library, provide, client, name, stack, method="PUT"):
+    def __init__(self, library, provide, client, name, stack, method="GET"):
         self.library, self.method, self.url = library, method, f"http://{name}/"
         self.held, self.requests, self.is_warm = queue.SimpleQueue(), [], False
         self.providers = [provide(self.respond) for _ in range(3)]
@@ -63,7 +63,7 @@ class Late:
 
 @pytest.fixture(params=[AsyncHttpx, Aiohttp, Httpx, Httpx2])
 def late(request, provide, client, server, name, stack):
-    def make(method="PUT", **options):
+    def make(method="GET", **options):
         library = stack.enter_context(request.param(server, retries=1, **options))
         return Late(library, provide, client, name, stack, method)
 
@@ -131,9 +131,9 @@ def test_a_cancelled_call_ends_both_attempts(late, server, name):
 
 
 @pytest.mark.parametrize(
-    ("method", "hedge", "policy"), [("POST", True, {}), ("PUT", False, {}), ("PUT", True, {"hedge": False})]
+    ("method", "hedge", "policy"), [("PUT", True, {}), ("GET", False, {}), ("GET", True, {"hedge": False})]
 )
-def test_only_a_call_that_may_run_twice_is_hedged_and_only_on_request(late, server, name, method, hedge, policy):
+def test_only_a_read_is_hedged_and_only_on_request(late, server, name, method, hedge, policy):
     apply_policy(server, name, call={"attempts": 2, **policy})
     route = late(method, hedge=hedge)
 

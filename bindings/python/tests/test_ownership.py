@@ -32,16 +32,16 @@ def assert_warned(caught: pytest.WarningsRecorder, *calls: str) -> None:
     for warning, call in zip(dropped, calls, strict=True):
         assert warning.filename == __file__
         assert call in linecache.getline(__file__, warning.lineno)
-        assert "keep=True" in str(warning.message)
+        assert "keep=False" in str(warning.message)
 
 
-def test_a_dropped_handle_is_released_with_a_warning(client: Client, name: str) -> None:
+def test_a_handle_that_is_not_kept_is_released_with_a_warning(client: Client, name: str) -> None:
     with pytest.warns(RuntimeWarning) as caught:
-        client.lock(f"{name}/a").acquire()
-        client.try_lock(f"{name}/b")
-        client.election(f"{name}/c").campaign("x")
-        client.put(f"{name}/d", "", lease=client.lease(30))
-        client.register(name, "10.0.0.1:80")
+        client.lock(f"{name}/a").acquire(keep=False)
+        client.try_lock(f"{name}/b", keep=False)
+        client.election(f"{name}/c").campaign("x", keep=False)
+        client.put(f"{name}/d", "", lease=client.lease(30, keep=False))
+        client.register(name, "10.0.0.1:80", keep=False)
     assert_warned(caught, ".acquire(", ".try_lock(", ".campaign(", ".lease(", ".register(")
     until_released(client, name)
 
@@ -49,11 +49,11 @@ def test_a_dropped_handle_is_released_with_a_warning(client: Client, name: str) 
 def test_asyncio_warns_too(server: Server, client: Client, name: str) -> None:
     async def main() -> None:
         async with AsyncClient(server.client) as other:
-            await other.lock(f"{name}/a").acquire()
-            await other.try_lock(f"{name}/b")
-            await other.election(f"{name}/c").campaign("x")
-            await other.put(f"{name}/d", "", lease=await other.lease(30))
-            await other.register(name, "10.0.0.1:80")
+            await other.lock(f"{name}/a").acquire(keep=False)
+            await other.try_lock(f"{name}/b", keep=False)
+            await other.election(f"{name}/c").campaign("x", keep=False)
+            await other.put(f"{name}/d", "", lease=await other.lease(30, keep=False))
+            await other.register(name, "10.0.0.1:80", keep=False)
             await asyncio.to_thread(until_released, client, name)
 
     with pytest.warns(RuntimeWarning) as caught:
@@ -69,9 +69,9 @@ import sys, quorate
 address, name = sys.argv[1:]
 client = quorate.Client(address)
 for n in range(3):
-    client.lock(f"{name}/{n}").acquire()
-guard = client.lock(f"{name}/variable").acquire()
-quorate.Client(address).lock(f"{name}/kept").acquire(keep=True)
+    client.lock(f"{name}/{n}").acquire(keep=False)
+guard = client.lock(f"{name}/variable").acquire(keep=False)
+quorate.Client(address).lock(f"{name}/kept").acquire()
 """
     status, _, errors = program(code, server.client, name).end()
     assert status == 0
@@ -83,19 +83,19 @@ def test_a_handle_that_holds_nothing_is_dropped_silently(server: Server, name: s
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
         with Client(server.client) as client:
-            client.lock(name).acquire().unlock()
+            client.lock(name).acquire(keep=False).unlock()
             with client.lease(30), client.register(name, "10.0.0.1:80"):
                 pass
-            lost = client.lock(name).acquire().lost
+            lost = client.lock(name).acquire(keep=False).lost
             client.delete(f"{name}/", prefix=True)
             assert lost.wait()
             del lost
-            handles = [client.lease(30), client.register(name, "10.0.0.1:80")]
+            handles = [client.lease(30, keep=False), client.register(name, "10.0.0.1:80", keep=False)]
         handles.clear()
     assert [one for one in caught if one.filename == __file__] == []
 
 
-def test_kept_handles_last_until_the_client_closes(server: Server, client: Client, name: str) -> None:
+def test_handles_without_a_variable_last_until_the_client_closes(server: Server, client: Client, name: str) -> None:
     def assert_held() -> None:
         assert keys(client, name) == 4
         with Client(server.client) as fresh:
@@ -103,19 +103,19 @@ def test_kept_handles_last_until_the_client_closes(server: Server, client: Clien
 
     async def main() -> None:
         async with AsyncClient(server.client) as other:
-            await other.register(name, "10.0.0.1:80", keep=True)
-            await other.lock(f"{name}/a").acquire(keep=True)
-            await other.try_lock(f"{name}/b", keep=True)
-            await other.election(f"{name}/c").campaign("x", keep=True)
-            await other.put(f"{name}/d", "", lease=await other.lease(30, keep=True))
+            await other.register(name, "10.0.0.1:80")
+            await other.lock(f"{name}/a").acquire()
+            await other.try_lock(f"{name}/b")
+            await other.election(f"{name}/c").campaign("x")
+            await other.put(f"{name}/d", "", lease=await other.lease(30))
             assert_held()
 
     with Client(server.client) as other:
-        other.register(name, "10.0.0.1:80", keep=True)
-        other.lock(f"{name}/a").acquire(keep=True)
-        other.try_lock(f"{name}/b", keep=True)
-        other.election(f"{name}/c").campaign("x", keep=True)
-        other.put(f"{name}/d", "", lease=other.lease(30, keep=True))
+        other.register(name, "10.0.0.1:80")
+        other.lock(f"{name}/a").acquire()
+        other.try_lock(f"{name}/b")
+        other.election(f"{name}/c").campaign("x")
+        other.put(f"{name}/d", "", lease=other.lease(30))
         assert_held()
     until_released(client, name)
     asyncio.run(main())
@@ -124,18 +124,18 @@ def test_kept_handles_last_until_the_client_closes(server: Server, client: Clien
 
 def test_release(server: Server, client: Client, name: str) -> None:
     lock = client.lock(name, timeout=0)
-    lock.acquire(keep=True)
+    lock.acquire()
     with pytest.raises(quorate.QuorateTimeoutError):
         lock.acquire()
     lock.release()
     assert keys(client, name) == 0
-    with pytest.raises(quorate.FailedPreconditionError, match="keep=True"):
+    with pytest.raises(quorate.FailedPreconditionError, match="acquire"):
         lock.release()
 
     async def main() -> None:
         async with AsyncClient(server.client) as other:
             lock = other.lock(name)
-            await asyncio.create_task(lock.acquire(keep=True))
+            await asyncio.create_task(lock.acquire())
             await lock.release()
             assert keys(client, name) == 0
 
@@ -144,11 +144,11 @@ def test_release(server: Server, client: Client, name: str) -> None:
 
 def test_release_after_a_loss_leaves_the_next_holder_alone(client: Client, name: str) -> None:
     lock = client.lock(name)
-    lost = lock.acquire(keep=True).lost
+    lost = lock.acquire().lost
     client.delete(f"{name}/", prefix=True)
     assert lost.wait()
     with ThreadPoolExecutor(1) as successor:
-        successor.submit(lock.acquire, keep=True).result()
+        successor.submit(lock.acquire).result()
         with pytest.raises(quorate.LockLostError):
             lock.release()
         assert keys(client, name) == 1
@@ -159,7 +159,6 @@ def test_release_after_a_loss_leaves_the_next_holder_alone(client: Client, name:
 def test_a_cancelled_release_takes_effect(server: Server, client: Client, name: str) -> None:
     async def main() -> None:
         async with AsyncClient(server.client) as other:
-            # Bound methods keep their handles, so garbage collection cannot release them.
             releases: list[Any] = []
             for n in range(10):
                 lease = await other.lease(30)

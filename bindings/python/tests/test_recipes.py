@@ -71,7 +71,7 @@ def test_a_dropped_claim_warns_and_returns_its_item(client, name):
     with pytest.warns(quorate.DroppedHandleWarning, match="returned to its queue") as caught:
         queue.claim()
     assert caught[0].filename == __file__
-    assert queue.claim(keep=True).deliveries == 2
+    assert queue.claim().deliveries == 2
     assert counts(queue) == (0, 1)
 
 
@@ -282,7 +282,7 @@ def test_exit_releases_without_completing(program, server, client, name):
     source = """
 import sys, quorate
 client, name = quorate.Client(sys.argv[1]), sys.argv[2]
-client.queue(name, ttl=600).claim(keep=True)
+client.queue(name, ttl=600).claim()
 run = client.once(name + "-job", 1, ttl=600).acquire()
 config = client.config(name + "-config", validator=len)
 """

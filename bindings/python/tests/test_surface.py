@@ -137,7 +137,7 @@ def test_a_blocking_program_does_not_pay_for_asyncio(server, name) -> None:
     code = (
         "import sys; before = set(sys.modules); import quorate\n"
         f"with quorate.Client({server.client!r}) as client:\n"
-        f"    client.discover({name!r}), client.lock({name!r}).acquire(keep=True)\n"
+        f"    client.discover({name!r}), client.lock({name!r}).acquire()\n"
         "print(*{'asyncio', 'concurrent.futures', 'socket', 'ssl'} & set(sys.modules) - before)"
     )
     ran = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=50)

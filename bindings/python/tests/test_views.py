@@ -21,7 +21,7 @@ def test_views_follow_random_changes_and_reuse_the_rest(client, name):
                 held.pop(address).deregister()
                 del weights[address]
             else:
-                held[address], weights[address] = client.register(name, address, weight=weight, keep=True), weight
+                held[address], weights[address] = client.register(name, address, weight=weight), weight
         after = until("the view is current", current).instances
         assert type(after) is tuple
         assert all(old is new for old in before for new in after if old == new)
@@ -29,7 +29,7 @@ def test_views_follow_random_changes_and_reuse_the_rest(client, name):
 
 
 def large(client, name):
-    held = [client.register(name, f"h:{port}", keep=True) for port in range(1000, 1600)]
+    held = [client.register(name, f"h:{port}") for port in range(1000, 1600)]
     until("all are listed", lambda: len(client.discover(name).instances) == 600)
     return held
 

@@ -36,7 +36,7 @@ async def async_check():
 
 def respond(path):
     if path != "/":
-        client.lock(NAME, ttl=3600).acquire(keep=True)
+        client.lock(NAME, ttl=3600).acquire()
     if path == "/hang":
         client.lock(NAME).acquire()
     if path == "/stop":

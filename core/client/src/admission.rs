@@ -18,6 +18,13 @@ impl Builder {
         self.options.ignore_policies = ignore;
         self
     }
+
+    /// Makes [`admit`](Client::admit) accept every call while no server is reachable and the disk cache lacks the
+    /// service's policy. By default it fails then. `QUORATE_ADMIT_WITHOUT_POLICY=true` also turns this on.
+    pub fn admit_without_policy(mut self, admit: bool) -> Self {
+        self.options.admit_without_policy = admit;
+        self
+    }
 }
 
 impl Client {
@@ -25,7 +32,7 @@ impl Client {
     /// while the call is served.
     ///
     /// The first use of a service starts receiving its policy, and waits for it, at most the request timeout. If no
-    /// server is reachable, the cached policy decides; without one, all calls are admitted until a server is back.
+    /// server is reachable, the cached policy decides.
     ///
     /// # Errors
     /// [`ErrorCode::PermissionDenied`] from the caller lists; [`ErrorCode::ResourceExhausted`] from a limit, with a
@@ -66,7 +73,8 @@ impl Client {
     /// Waits until [`try_admit`](Self::try_admit) can decide for a service, at most the request timeout.
     ///
     /// # Errors
-    /// [`ErrorCode::Unavailable`] if a server is reachable but gives no usable policy, and none is cached;
+    /// [`ErrorCode::Unavailable`] if neither a server nor the disk cache has a usable policy, but see
+    /// [`Builder::admit_without_policy`];
     /// [`ErrorCode::InvalidArgument`]; [`ErrorCode::Closed`].
     pub async fn policy_known(&self, service: &str) -> Result<(), Error> {
         let provider = self.with_provider(service, Arc::clone)?;

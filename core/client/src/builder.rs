@@ -16,6 +16,8 @@ use crate::security::{Authentication, Security};
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
 /// Most server addresses.
 const MAX_ENDPOINTS: usize = 64;
+/// The value of `cache_dir` that turns the disk cache off.
+const NO_CACHE: &str = "off";
 
 /// Collects the options of a [`Client`]; see [`Client::builder`].
 #[derive(Clone, Debug)]
@@ -39,8 +41,10 @@ pub(crate) struct Options {
     pub(crate) backup_credentials: Option<PathBuf>,
     /// Where services without a namespace of their own belong.
     pub(crate) namespace: String,
-    /// Where discovered services are kept across restarts; `None` keeps them in memory only.
+    /// The disk cache's directory; `None` if it is off.
     pub(crate) cache_dir: Option<PathBuf>,
+    /// Whether nobody has named that directory, so that its data only stands in for a server that does not respond.
+    pub(crate) has_default_cache: bool,
     /// What to answer for a service that neither a server nor the cache knows.
     pub(crate) static_instances: HashMap<String, Vec<Instance>>,
     pub(crate) request_timeout: Duration,
@@ -54,6 +58,7 @@ pub(crate) struct Options {
     pub(crate) client_name: String,
     pub(crate) identity: Identity,
     pub(crate) ignore_policies: bool,
+    pub(crate) admit_without_policy: bool,
     pub(crate) is_for_sidecar: bool,
     /// `None` if no TLS option is set; an `https://` endpoint still turns TLS on.
     pub(crate) tls: Option<quorate_tls::ClientOptions>,
@@ -69,6 +74,7 @@ impl Default for Builder {
                 backup_credentials: None,
                 namespace: DEFAULT_NAMESPACE.to_owned(),
                 cache_dir: None,
+                has_default_cache: false,
                 majority: false,
                 selectors: HashMap::new(),
                 static_instances: HashMap::new(),
@@ -78,6 +84,7 @@ impl Default for Builder {
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
                 identity: Identity::default(),
                 ignore_policies: false,
+                admit_without_policy: false,
                 is_for_sidecar: false,
                 tls: None,
                 authentication: Authentication::None,
@@ -117,8 +124,10 @@ impl Builder {
         self
     }
 
-    /// A directory in which discovered services and configurations survive a restart of this program.
-    /// Default: none, they are kept in memory only.
+    /// The directory in which services, policies and configurations survive a restart of this program, or `off`.
+    /// Default: `QUORATE_CACHE_DIR`, or else `quorate` in the user's cache directory.
+    ///
+    /// The default directory bridges outages. One that is named also outlasts a cluster's loss of its data.
     pub fn cache_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.options.cache_dir = Some(directory.into());
         self
@@ -236,10 +245,12 @@ impl Builder {
         Dialer::new(&options)
     }
 
-    /// A client that shares the connection options and the login of a [`dialer`](Self::dialer).
+    /// A client that shares the connection options and the login of a [`dialer`](Self::dialer). It has no disk cache,
+    /// because a command must show what the servers have.
     #[doc(hidden)]
     pub fn build_with(self, dialer: Dialer) -> Result<Client, Error> {
-        Client::start(self.ignore_security_variables().resolve(variable)?, dialer)
+        let builder = self.ignore_security_variables().cache_dir(NO_CACHE);
+        Client::start(builder.resolve(variable)?, dialer)
     }
 
     /// The checked options, given a function that reads an environment variable.
@@ -277,12 +288,27 @@ impl Builder {
         }
         options.check()?;
         options.identity = options.identity.resolve(&options.namespace, variable)?;
-        if let Some(text) = variable("QUORATE_IGNORE_POLICIES") {
-            options.ignore_policies |=
-                input::named("QUORATE_IGNORE_POLICIES", &text, input::boolean)?;
-        }
+        let is_on = |name| {
+            variable(name).map_or(Ok(false), |text| input::named(name, &text, input::boolean))
+        };
+        options.ignore_policies |= is_on("QUORATE_IGNORE_POLICIES")?;
+        options.admit_without_policy |= is_on("QUORATE_ADMIT_WITHOUT_POLICY")?;
+        let named = (options.cache_dir.take())
+            .filter(|path| !path.as_os_str().is_empty())
+            .or_else(|| variable("QUORATE_CACHE_DIR").map(PathBuf::from));
+        options.has_default_cache = named.is_none();
+        options.cache_dir = named
+            .or_else(|| default_cache_dir(variable("XDG_CACHE_HOME")))
+            .filter(|path| !path.as_os_str().eq_ignore_ascii_case(NO_CACHE));
         Ok(options)
     }
+}
+
+/// By the XDG base directory specification, which ignores a relative path.
+fn default_cache_dir(cache_home: Option<String>) -> Option<PathBuf> {
+    let in_home = std::env::home_dir().map(|home| home.join(".cache"));
+    let mut bases = cache_home.map(PathBuf::from).into_iter().chain(in_home);
+    Some(bases.find(|base| base.is_absolute())?.join("quorate"))
 }
 
 fn split_lists(entries: &[String]) -> Vec<String> {
@@ -405,6 +431,28 @@ mod tests {
         assert!(resolve(builder().endpoints([""]), "a:1", "eu").is_err());
         let error = resolve(builder(), "", "a b").unwrap_err();
         assert!(error.message().contains("QUORATE_NAMESPACE"), "{error}");
+    }
+
+    #[test]
+    fn the_cache_is_in_the_users_directory_unless_one_is_named() {
+        for (option, variable, expected) in [
+            ("", "", Some(("/xdg/quorate", true))),
+            ("", "/variable", Some(("/variable", false))),
+            ("/option", "off", Some(("/option", false))),
+            ("off", "/variable", None),
+            ("", " OFF", None),
+        ] {
+            let options = Client::builder()
+                .cache_dir(option)
+                .resolve(|name| match name {
+                    "XDG_CACHE_HOME" => Some("/xdg".to_owned()),
+                    "QUORATE_CACHE_DIR" => Some(variable.to_owned()),
+                    _ => None,
+                });
+            let options = options.unwrap();
+            let found = options.cache_dir.as_ref().and_then(|path| path.to_str());
+            assert_eq!(found.zip(Some(options.has_default_cache)), expected);
+        }
     }
 
     #[test]

@@ -74,8 +74,10 @@ pub(crate) struct Inner {
     rng: Mutex<fastrand::Rng>,
     next_lease_id: AtomicI64,
     pub(crate) session: SessionDriver,
-    /// This host's address according to a server on loopback.
-    pub(crate) host: tokio::sync::OnceCell<Option<std::net::IpAddr>>,
+    /// This host's address according to a server on loopback, once that has been asked.
+    pub(crate) host: tokio::sync::Mutex<Option<Option<std::net::IpAddr>>>,
+    /// Starts the task that keeps registrations listed.
+    pub(crate) upkeep: std::sync::Once,
     /// Cancelled first when closing: new calls are refused, waiting ones end.
     pub(crate) closing: CancellationToken,
     /// Whether the program ends abnormally.
@@ -170,7 +172,8 @@ impl Client {
                 abandon,
                 dropped: CancellationToken::new(),
                 session,
-                host: tokio::sync::OnceCell::new(),
+                host: tokio::sync::Mutex::default(),
+                upkeep: std::sync::Once::new(),
             }),
         })
     }

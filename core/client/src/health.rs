@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use futures::{Stream, StreamExt};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, Stream, StreamExt};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -16,6 +17,8 @@ use crate::notice::notice;
 
 /// How long a check may take, unless the interval is longer.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// How much longer a check that has timed out may run before another starts beside it.
+const HUNG_PAUSE: Duration = Duration::from_secs(10);
 
 /// The question whether an instance is healthy. Dropping it means no.
 #[derive(Debug)]
@@ -71,7 +74,7 @@ impl Registered {
     }
 
     /// The same, for who answers on a thread of their own choice. Dropping the stream ends the checks, and leaves the
-    /// status as it is. There is no next question before the last is answered or dropped.
+    /// status as it is. The next question waits at least 10 s for one that is overdue.
     ///
     /// # Errors
     /// As [`check`](Self::check).
@@ -82,20 +85,23 @@ impl Registered {
         check_interval(interval)?;
         let (questions, stream) = mpsc::channel(1);
         let (session, closing) = (self.client.session.clone(), self.client.closing.clone());
-        let (name, owner) = (Arc::clone(&self.standing.name), self.standing.owner);
-        let mut evicted = self.standing.evicted.subscribe();
+        let standing = Arc::downgrade(&self.standing);
         let (keeping, ended) = oneshot::channel();
         *self.standing.checking.lock() = Some(keeping);
+        if self.standing.has_ended.load(Ordering::Relaxed) {
+            self.standing.checking.lock().take();
+        }
         self.client.runtime.spawn(async move {
             let checking = ask(&questions, interval, |healthy| {
-                session.set_health(&name, owner, healthy)
+                if let Some(standing) = standing.upgrade() {
+                    session.set_health(&standing, healthy);
+                }
             });
             tokio::select! {
                 biased;
                 () = closing.cancelled() => {}
                 () = questions.closed() => {}
                 _ = ended => {}
-                _ = evicted.wait_for(Option::is_some) => {}
                 () = checking => {}
             }
         });
@@ -128,30 +134,37 @@ pub(crate) fn answer<F: Future<Output = bool> + Send>(
     }))
 }
 
-/// Asks again and again, one question at a time.
+/// Asks again and again. A question without a response holds up the next for [`HUNG_PAUSE`], doubled for each other
+/// such question, so that checks that hang for good take few of the program's threads.
 pub(crate) async fn ask(
     questions: &mpsc::Sender<Check>,
     interval: Duration,
     mut found: impl FnMut(bool),
 ) {
     let patience = interval.max(PATIENCE);
+    let mut hung = FuturesUnordered::new();
     loop {
         let (question, mut answer) = oneshot::channel();
-        if questions
-            .send(Check {
-                answer: question,
-                patience,
-            })
-            .await
-            .is_err()
-        {
+        let check = Check {
+            answer: question,
+            patience,
+        };
+        if questions.send(check).await.is_err() {
             return;
         }
         let in_time = timeout(patience, &mut answer).await;
         found(in_time == Ok(Ok(true)));
+        // A late response is about the past.
+        while let Some(Some(_)) = hung.next().now_or_never() {}
         if in_time.is_err() {
-            // What it says by now is about the past.
-            let _ = answer.await;
+            let pause = HUNG_PAUSE * (1 << hung.len().min(16));
+            hung.push(answer);
+            if timeout(pause, hung.next()).await.is_err() {
+                notice!(
+                    "a health check has not returned for {:?}; starting another",
+                    patience + pause
+                );
+            }
         }
         sleep(interval).await;
     }
@@ -162,21 +175,23 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_check_that_hangs_has_failed_and_is_not_begun_again_meanwhile() {
+    async fn a_check_that_hangs_has_failed_and_others_start_ever_more_rarely() {
         let (questions, mut asked) = mpsc::channel::<Check>(1);
         let mut found = Vec::new();
         let answering = async move {
             asked.recv().await.unwrap().report(true);
             let slow = asked.recv().await.unwrap();
-            assert!(timeout(10 * PATIENCE, asked.recv()).await.is_err());
+            assert!(timeout(HUNG_PAUSE, asked.recv()).await.is_err());
+            let _hung = asked.recv().await.unwrap();
+            assert!(timeout(2 * HUNG_PAUSE, asked.recv()).await.is_err());
             slow.report(true);
-            drop(asked.recv().await);
+            drop(timeout(2 * PATIENCE, asked.recv()).await.unwrap());
             asked.recv().await.unwrap().report(true);
         };
         tokio::join!(
             ask(&questions, PATIENCE, |healthy| found.push(healthy)),
             answering
         );
-        assert_eq!(found, [true, false, false, true]);
+        assert_eq!(found, [true, false, false, false, true]);
     }
 }

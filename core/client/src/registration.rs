@@ -8,12 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use antidote::Mutex;
+use arc_swap::ArcSwap;
 use quorate_types::{
     Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl, input,
 };
 use tokio::sync::{oneshot, watch};
 
-use self::address::Wildcard;
+pub(crate) use self::address::Wildcard;
 use crate::client::{Client, Inner};
 use crate::driver::connector::Route;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
@@ -23,6 +24,7 @@ mod address;
 mod handover;
 mod host;
 mod leader;
+mod upkeep;
 
 /// A warning must not hold up a registration for long.
 const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,8 +53,8 @@ impl Registration {
     /// its weight 100, its status up.
     ///
     /// With a port alone (`"8080"`) or a wildcard host (`0.0.0.0`, `[::]`), the published host is
-    /// the local address of the connection to the server. An id that is the given address, alone or
-    /// followed by `#` and a suffix, changes with it.
+    /// the local address of the connection to the server. If the host loses that address, the instance moves to
+    /// the new one. An id that is the given address, alone or followed by `#` and a suffix, changes with it.
     pub fn new(service: impl Into<String>, address: impl Into<String>) -> Self {
         Self {
             service: service.into(),
@@ -129,7 +131,7 @@ impl Registration {
         }
         let mut published = self.instance.clone();
         if let Some(wildcard) = Wildcard::parse(&published.address) {
-            address::replace(&mut published, wildcard.at(Ipv4Addr::LOCALHOST.into()));
+            wildcard.move_to(Ipv4Addr::LOCALHOST.into(), &mut published);
         }
         published.validate()?;
         Ok((service, self.instance))
@@ -139,12 +141,15 @@ impl Registration {
 /// How a registration stands, as the session tells.
 #[derive(Debug)]
 pub(crate) struct Standing {
-    pub(crate) name: Name,
+    /// Changed only under the session's lock.
+    pub(crate) name: ArcSwap<(ServiceKey, String)>,
     pub(crate) owner: Owner,
     /// The leadership that it ends with.
     pub(crate) hold: Option<Arc<Hold>>,
     pub(crate) revision: AtomicU64,
     pub(crate) evicted: watch::Sender<Option<RemovalReason>>,
+    /// Whether an eviction is final.
+    pub(crate) has_ended: AtomicBool,
     /// Its health is checked until this is dropped.
     pub(crate) checking: Mutex<Option<oneshot::Sender<()>>>,
 }
@@ -152,13 +157,18 @@ pub(crate) struct Standing {
 impl Standing {
     pub(crate) fn new(name: Name, owner: Owner, hold: Option<Arc<Hold>>) -> Self {
         Self {
-            name,
+            name: ArcSwap::new(name),
             owner,
             hold,
             revision: AtomicU64::new(0),
             evicted: watch::Sender::new(None),
+            has_ended: AtomicBool::new(false),
             checking: Mutex::default(),
         }
+    }
+
+    pub(crate) fn name(&self) -> Name {
+        self.name.load_full()
     }
 
     pub(crate) fn has_outlived_leadership(&self) -> bool {
@@ -172,6 +182,8 @@ impl Standing {
 pub struct Registered {
     pub(crate) standing: Arc<Standing>,
     pub(crate) client: Arc<Inner>,
+    /// As it was first published, like the address.
+    name: Name,
     address: String,
     warning: Option<String>,
     /// Whether dropping it still has something to do.
@@ -182,8 +194,8 @@ pub struct Registered {
 impl Client {
     /// Registers an instance; returns when a server has it. From then on it stays registered,
     /// through broken connections and restarted servers, until the handle is dropped. Registering
-    /// the same id of a service again, here or in another program, replaces the earlier
-    /// registration: its handle is told ([`Registered::evicted`]), and no longer has an effect.
+    /// the same id of a service again replaces the earlier registration, whose handle is told
+    /// ([`Registered::evicted`]). One that another program has replaced returns when that one has gone.
     ///
     /// If this future is dropped before it is done, nothing stays registered.
     ///
@@ -213,14 +225,22 @@ impl Client {
         let quiet = registration.quiet;
         let (service, mut instance) = registration.check(&self.inner.options.namespace)?;
         let wildcard = Wildcard::parse(&instance.address);
+        let mut located = None;
         if let Some(wildcard) = wildcard {
-            let local = Box::pin(self.outward_route()).await?.local.ip();
-            address::replace(&mut instance, wildcard.at(local));
+            let host = Box::pin(self.outward_route()).await?.local.ip();
+            wildcard.move_to(host, &mut instance);
+            located = Some((wildcard, host));
         }
         let address = instance.address.clone();
         let is_up = instance.status == InstanceStatus::Up;
-        let (standing, _) = self.inner.session.register(service, instance, hold).await?;
+        let (standing, _) = self
+            .inner
+            .session
+            .register(service, instance, hold, located)
+            .await?;
+        self.inner.upkeep.call_once(|| upkeep::start(self));
         let mut registered = Registered {
+            name: standing.name(),
             standing,
             client: Arc::clone(&self.inner),
             address,
@@ -228,7 +248,7 @@ impl Client {
             armed: true,
             has_handed_over: AtomicBool::new(false),
         };
-        let (service, address) = (&registered.standing.name.0, &registered.address);
+        let (service, address) = (&registered.name.0, &registered.address);
         let mut route = self.inner.calls.sites().route();
         if wildcard.is_some() || address::has_loopback_host(address) {
             let outward = tokio::time::timeout(WARNING_TIMEOUT, Box::pin(self.outward_route()));
@@ -266,13 +286,13 @@ impl Client {
 }
 
 impl Registered {
-    /// The instance's id.
+    /// The instance's id, as it was first published.
     #[must_use]
     pub fn id(&self) -> &str {
-        &self.standing.name.1
+        &self.name.1
     }
 
-    /// The published `host:port`.
+    /// The `host:port` that was first published.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
@@ -290,7 +310,7 @@ impl Registered {
     /// The service.
     #[must_use]
     pub fn service(&self) -> &ServiceKey {
-        &self.standing.name.0
+        &self.name.0
     }
 
     /// The record's revision, as the server last said.
@@ -299,24 +319,24 @@ impl Registered {
         self.standing.revision.load(Ordering::Relaxed)
     }
 
-    /// Why somebody else took it away for good, if so: an operator (also by revoking the right to register), a
-    /// deregistration from elsewhere, or another registration of the same id. Such a one is not put back; register
-    /// again if that is wanted.
+    /// Why somebody else took it away, if so: an operator (also by revoking the right to register), a deregistration
+    /// from elsewhere, or another registration of the same id. Only an instance that another program has replaced
+    /// is put back, when that one has gone; this is then `None` again.
     #[must_use]
     pub fn evicted(&self) -> Option<RemovalReason> {
         *self.standing.evicted.borrow()
     }
 
-    /// Whether this handle still keeps the instance registered: it was not evicted, the client
+    /// Whether this handle still keeps the instance registered: it was not evicted for good, the client
     /// is open, and a leadership that it is bound to has not ended.
     #[must_use]
     pub fn is_active(&self) -> bool {
-        self.evicted().is_none()
+        !self.standing.has_ended.load(Ordering::Relaxed)
             && !self.standing.has_outlived_leadership()
             && !self.client.closing.is_cancelled()
     }
 
-    /// Resolves when somebody else takes it away for good; see [`Registered::evicted`]. It never
+    /// Resolves when somebody else takes it away; see [`Registered::evicted`]. It never
     /// resolves for what was deregistered.
     pub fn eviction(&self) -> impl Future<Output = RemovalReason> + Send + use<> {
         let mut evicted = self.standing.evicted.subscribe();
@@ -368,10 +388,7 @@ impl Registered {
 impl Drop for Registered {
     fn drop(&mut self) {
         if self.armed {
-            let standing = &self.standing;
-            self.client
-                .session
-                .deregister_in_background(&standing.name, standing.owner);
+            self.client.session.deregister_in_background(&self.standing);
         }
     }
 }

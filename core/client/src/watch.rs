@@ -189,12 +189,38 @@ impl fmt::Debug for KeyWatch {
 }
 
 impl Client {
-    /// Watches a key, or all keys of a prefix. Does not wait: see [`KeyWatch::started`]. The watch
-    /// sees every write that this client makes after this call.
+    /// Watches a key, or all keys of a prefix. The watch delivers every write that begins after this call has
+    /// returned. Without a start revision, the call therefore waits for a server.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an empty key that is no prefix.
-    pub fn watch(&self, key: impl Into<Vec<u8>>, options: WatchOptions) -> Result<KeyWatch, Error> {
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an empty key that is no prefix; `Unavailable` or `Timeout`
+    /// if no server responds within the request timeout.
+    pub async fn watch(
+        &self,
+        key: impl Into<Vec<u8>>,
+        options: WatchOptions,
+    ) -> Result<KeyWatch, Error> {
+        let is_from_now = options.start_revision == 0;
+        let watch = self.start_watch(key, options)?;
+        if is_from_now {
+            self.watches_started().await?;
+        }
+        Ok(watch)
+    }
+
+    /// For the bindings: waits until all watches so far have a start revision, or have ended.
+    #[doc(hidden)]
+    pub async fn watches_started(&self) -> Result<(), Error> {
+        Box::pin(self.inner.calls.watches_started()).await
+    }
+
+    /// For the bindings: [`watch`](Self::watch) without its wait. Only this client's own writes are sure to be delivered.
+    #[doc(hidden)]
+    pub fn start_watch(
+        &self,
+        key: impl Into<Vec<u8>>,
+        options: WatchOptions,
+    ) -> Result<KeyWatch, Error> {
         let spec = options.spec(key.into())?;
         Ok(watch(&self.inner, spec, options.start_revision))
     }

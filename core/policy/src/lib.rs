@@ -70,3 +70,6 @@ fn seeded() -> proptest::test_runner::Config {
 
 /// The version of the policy language that this crate reads. An SDK declares it when it opens a session.
 pub const LEVEL: u32 = 2;
+
+/// The HTTP methods that change nothing (RFC 9110, 9.2.1).
+pub const READ_METHODS: [&str; 4] = ["GET", "HEAD", "OPTIONS", "TRACE"];

@@ -182,6 +182,7 @@ fn a_full_history_of_policies_loses_the_oldest_revisions_of_its_largest_author()
                 scope: quorate_policy::Scope::Service(service(user)),
                 source,
                 action: "apply".to_owned(),
+                is_authored: true,
                 splits: Default::default(),
             };
             let options = PolicyChangeOptions {

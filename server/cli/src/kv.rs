@@ -202,7 +202,7 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Endin
     if let Some(revision) = arguments.revision {
         options = options.start_revision(revision);
     }
-    let batches = context.client.watch(arguments.key.as_str(), options);
+    let batches = context.client.start_watch(arguments.key.as_str(), options);
     let mut batches = batches.map_err(|error| failure(&error))?;
     loop {
         let batch = tokio::select! {

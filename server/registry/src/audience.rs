@@ -84,6 +84,8 @@ struct Listener {
     changed_at_ms: u64,
     /// Why it has rejected the latest one.
     error: Option<Box<str>>,
+    /// The right that its user lacks for its reports as a caller, and as a provider.
+    lacks: [Option<Box<str>>; 2],
 }
 
 impl Default for Audiences {
@@ -143,6 +145,7 @@ impl Audiences {
             revision: 0,
             changed_at_ms: 0,
             error: None,
+            lacks: [None, None],
         };
         audience.listeners.insert(connection.session, listener);
         if connection.has_governance && !roles.relays {
@@ -191,6 +194,31 @@ impl Audiences {
             listener.revision = revision;
             listener.changed_at_ms = changed_at_ms;
             listener.error = error;
+        }
+    }
+
+    /// Records whether a connection's reports in one role lack a right, and tells the client when they begin to.
+    pub(crate) fn set_lack(
+        &self,
+        key: &ServiceKey,
+        connection: &Connection,
+        is_provider: bool,
+        lack: Option<String>,
+    ) {
+        let mut shard = self.shard(key);
+        let audience = shard.get_mut(key);
+        let Some(listener) =
+            audience.and_then(|audience| audience.listeners.get_mut(&connection.session))
+        else {
+            return;
+        };
+        let known = &mut listener.lacks[usize::from(is_provider)];
+        if known.as_deref() != lack.as_deref() {
+            *known = lack.as_deref().map(Into::into);
+            let body = lack
+                .filter(|_| connection.has_governance)
+                .map(Event::Warning);
+            (connection.mailbox).push(body.map(|body| v1::SessionEvent { body: Some(body) }));
         }
     }
 
@@ -295,16 +323,19 @@ impl Audiences {
                     (provides, true, &mut providers, as_provider),
                 ];
                 for (_, is_provider, count, ignored) in roles.into_iter().filter(|role| role.0) {
-                    if !ignored.is_empty() && partial.len() < MAX_LAGGARDS {
+                    let lack = listener.lacks[usize::from(is_provider)].as_deref();
+                    let is_partial = !ignored.is_empty() || is_in_force && lack.is_some();
+                    if is_partial && partial.len() < MAX_LAGGARDS {
                         partial.push(v1::PolicyPartialClient {
                             client: Some(v1::PolicyLaggard {
                                 is_provider,
+                                error: lack.unwrap_or_default().to_owned(),
                                 ..listener.laggard(key)
                             }),
                             ignored: ignored.iter().take(MAX_IGNORED).cloned().collect(),
                         });
                     }
-                    count.partial += u32::from(!ignored.is_empty());
+                    count.partial += u32::from(is_partial);
                     count.total += 1;
                     count.in_force += u32::from(is_in_force);
                     count.unsupported += u32::from(!is_supported);

@@ -3,6 +3,7 @@
 mod nacos;
 mod reachable;
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -69,6 +70,22 @@ impl RegistryService {
     ) -> Result<v1::DiscoverResponse, Error> {
         let (registry, sender) = self.admit_sender(caller, request.service.as_ref(), Discover)?;
         registry.discover_as(&sender, &request).await
+    }
+
+    pub async fn find_absent(
+        &self,
+        caller: &Caller,
+        request: v1::FindAbsentRequest,
+    ) -> Result<v1::FindAbsentResponse, Error> {
+        let v1::FindAbsentRequest { service, mut ids } = request;
+        let (registry, sender) = self.admit_sender(caller, service.as_ref(), Register)?;
+        let selector = String::new();
+        let request = v1::DiscoverRequest { service, selector };
+        let view = registry.discover_as(&sender, &request).await?.snapshot;
+        let view = view.unwrap_or_default();
+        let listed: HashSet<_> = view.instances.iter().map(|instance| &instance.id).collect();
+        ids.retain(|id| view.complete && !listed.contains(id));
+        Ok(v1::FindAbsentResponse { ids })
     }
 
     pub async fn list_services(

@@ -37,7 +37,7 @@ class Subject:
         address = f"10.0.{self.count // 250}.{self.count % 250}:8080"
         labels = {"zone": "eu-1", "version": "1.2", "metadata": {"at": str(time.monotonic())}}
         if self.how != "etcd":
-            return self.clients[self.count % 3].register(self.name, address, keep=True, **labels).deregister
+            return self.clients[self.count % 3].register(self.name, address, **labels).deregister
         etcd.put(f"{self.name}/{address}", json.dumps({"address": address, "weight": 100, **labels}))
         return lambda: etcd.delete(f"{self.name}/{address}")
 

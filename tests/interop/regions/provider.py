@@ -47,6 +47,6 @@ orders.start()
 client = quorate.Client(endpoints, request_timeout=60)
 for service, protocol in [("pages", "http"), ("orders", "grpc")]:
     for address in addresses[service]:
-        client.register(service, address, zone="a", metadata={"protocol": protocol}, ttl=5, keep=True)
+        client.register(service, address, zone="a", metadata={"protocol": protocol}, ttl=5)
 print(json.dumps(addresses), flush=True)
 orders.wait_for_termination()

@@ -90,7 +90,7 @@ def test_a_test_gets_the_state_of_the_import(quorate_sandbox, ends_cut):
     leaked.append(client.try_lock("ledger"))
     client.put("flags/color", "blue")
     client.put("flags/size", "9")
-    client.register("leaked", REAL, keep=True)
+    client.register("leaked", REAL)
     quorate_sandbox.stub("pricing", REAL)
     if ends_cut:
         quorate_sandbox.cut()
@@ -175,7 +175,7 @@ def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
 
 def test_a_throwaway_server_stays_separate(quorate_client):
     assert quorate_client.get("flags/color") is None
-    quorate_client.register("web", REAL, keep=True)
+    quorate_client.register("web", REAL)
 
 
 def test_restoring_does_not_get_slower_with_each_cut(quorate_sandbox, monkeypatch):

@@ -68,6 +68,7 @@ impl Performer {
                 std::env::vars_os()
                     .filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"QUORATE_")),
             )
+            .env("QUORATE_CACHE_DIR", "off")
             .envs(env.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

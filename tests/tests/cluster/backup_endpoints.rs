@@ -93,7 +93,7 @@ async fn no_call_lacks_an_instance_while_the_primary_dies_is_superseded_and_retu
     let held = provider.lock("lock").ttl(LONG).acquire().await?;
     let waiting = tokio::spawn(consumer.lock("lock").ttl(LONG).acquire());
     provider.put("key", "mirrored").await?;
-    let mut watch = consumer.watch("unchanged", WatchOptions::new())?;
+    let mut watch = consumer.watch("unchanged", WatchOptions::new()).await?;
     watch.started().await?;
     eventually(async || at_standby.get("key").await?.context("not mirrored yet")).await?;
     // The standby falls behind: it never sees the newest token.

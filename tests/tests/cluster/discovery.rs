@@ -139,7 +139,7 @@ async fn members_find_each_other_by_a_list_in_another_cluster() -> Result<()> {
     cluster.member(0).spawn()?;
     let members = "/_etcd/registry/t/members/";
     let from_the_beginning = WatchOptions::new().prefix().start_revision(1);
-    let mut arrivals = list.watch(members, from_the_beginning)?;
+    let mut arrivals = list.watch(members, from_the_beginning).await?;
     let first = tokio::time::timeout(PATIENCE, arrivals.next()).await?;
     first.context("the watch has ended")??;
     cluster.start_all()?;

@@ -69,7 +69,7 @@ async fn watches_end_and_observers_resync_when_the_data_goes_back() -> Result<()
         for _ in 0..20 {
             old.put("other", "v").await?;
         }
-        let mut watch = old.watch("k", WatchOptions::new())?;
+        let mut watch = old.watch("k", WatchOptions::new()).await?;
         let mut leaders = old.election("chair").observe();
         let _earlier = old.election("chair").campaign("earlier").await?;
         ensure!(leaders.next().await.context("ended")??.value == "earlier");
@@ -87,7 +87,7 @@ async fn watches_end_and_observers_resync_when_the_data_goes_back() -> Result<()
             .await?
             .context("ended")??;
         ensure!(leader.value == "later");
-        let mut watch = old.watch("k", WatchOptions::new())?;
+        let mut watch = old.watch("k", WatchOptions::new()).await?;
         let revision = old.put("k", "v").await?.revision;
         ensure!(
             timeout(PATIENCE, watch.next())

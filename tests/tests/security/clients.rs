@@ -236,7 +236,9 @@ impl Running {
         let mut running = Self {
             registered: client.register(registration).await?,
             lock: client.lock("l").acquire().await?,
-            watch: client.watch("k", quorate::watch::WatchOptions::new())?,
+            watch: client
+                .watch("k", quorate::watch::WatchOptions::new())
+                .await?,
             client,
             weight: 0,
         };

@@ -10,7 +10,7 @@ routes:
     call: {try_timeout: 800ms, retry_on: [connect_fail, timeout]}
   - {name: early, match: {path: {exact: /next}}, to: {subset: next}, else: canary}
   - {name: main, to: {subset: stable}}
-callers: {allow: [web]}
+callers: {verified: false, allow: [web]}
 limits:
   - {name: uploads, match: {method: PUT}, concurrency: 1}
   - {name: exports, match: {path: {exact: /export}}, rate: 1/h, per: labels.user}

@@ -25,7 +25,7 @@ export interface HttpOptions extends AdapterOptions, ClassifyOptions {
   /** Which hosts are services. By default those without a dot that are neither `localhost` nor an IP
    * address. */
   isService?: ((host: string) => boolean) | undefined;
-  /** Also send a late idempotent request to another instance, unless the policy sets `hedge`. Off by default. */
+  /** Also send a late read to another instance, unless the policy sets `hedge`. Off by default. */
   hedge?: boolean | undefined;
 }
 

@@ -116,6 +116,18 @@ impl Core {
         })
     }
 
+    /// Waits until all watches so far have a start revision.
+    #[napi]
+    pub fn watches_started<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        self.run(env, cancel, |client| async move {
+            client.watches_started().await
+        })
+    }
+
     /// Every change of a key, or of all keys that begin with it.
     #[napi]
     pub fn watch(
@@ -135,7 +147,7 @@ impl Core {
         if previous == Some(true) {
             options = options.previous();
         }
-        let batches = self.client.watch(key.0, options);
+        let batches = self.client.start_watch(key.0, options);
         let batches = batches.map_err(|error| raise(&error))?;
         Ok(Stream::new(&self.deliveries, batches))
     }

@@ -16,6 +16,7 @@ from quorate._async_handles import (
     AsyncLostSignal,
     AsyncRegistration,
     AsyncStream,
+    AsyncWatch,
     Entering,
 )
 from quorate._barrier import (
@@ -125,6 +126,7 @@ __all__ = [
     "AsyncSchedule",
     "AsyncScheduledRun",
     "AsyncStream",
+    "AsyncWatch",
     "Barrier",
     "CacheState",
     "CancelledError",

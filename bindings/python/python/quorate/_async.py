@@ -14,6 +14,7 @@ from quorate._async_handles import (
     AsyncLockGuard,
     AsyncRegistration,
     AsyncStream,
+    AsyncWatch,
     Entering,
     check_in_task,
 )
@@ -86,7 +87,7 @@ class AsyncClient(BaseClient):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: Duration = 10.0,
-        keep: bool = False,
+        keep: bool = True,
     ) -> Entering[AsyncRegistration]:
         """Registers an instance; ready when a server has it. Await it, or enter it with
         ``async with``.
@@ -96,7 +97,7 @@ class AsyncClient(BaseClient):
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
-        ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
+        ``keep=False``: end it when its last reference goes.
         """
         site = call_site()
 
@@ -181,13 +182,12 @@ class AsyncClient(BaseClient):
         *,
         ttl: Duration = 10.0,
         cancel_on_loss: bool = True,
-        keep: bool = False,
+        keep: bool = True,
         shared: bool = False,
         limits: HoldLimits | None = None,
     ) -> Entering[AsyncLockGuard]:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
-        ``ConflictError``. Await it, or enter it with ``async with``. ``keep``: hold it without a
-        variable, until ``unlock()`` or ``close()``. ``shared``: a read lock, which other shared
+        ``ConflictError``. Await it, or enter it with ``async with``. ``keep=False``: end it when its last reference goes. ``shared``: a read lock, which other shared
         holders do not block."""
         site = call_site()
 
@@ -219,9 +219,9 @@ class AsyncClient(BaseClient):
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return AsyncElection(self._core, name, ttl, limits)
 
-    def lease(self, ttl: Duration, *, keep: bool = False) -> Entering[AsyncLease]:
+    def lease(self, ttl: Duration, *, keep: bool = True) -> Entering[AsyncLease]:
         """Takes a lease of so many seconds, and renews it. Await it, or enter it with
-        ``async with``. ``keep``: renew it without a variable, until ``revoke()`` or ``close()``."""
+        ``async with``. ``keep=False``: end it when its last reference goes."""
         site = call_site()
 
         async def make() -> AsyncLease:
@@ -442,8 +442,11 @@ class AsyncClient(BaseClient):
         prefix: bool = False,
         start_revision: int | None = None,
         previous: bool = False,
-    ) -> AsyncStream[WatchBatch]:
+    ) -> AsyncWatch:
         """Every change of a key, or of all keys that begin with it, in order and without gaps,
         from now or from ``start_revision`` on. Raises ``OutOfRangeError`` if the history it needs
-        was compacted away."""
-        return AsyncStream(self._core.watch(key, prefix, start_revision or 0, previous))
+        was compacted away.
+
+        Await it, or enter it with ``async with``: it delivers every write that begins after that."""
+        stream = self._core.watch(key, prefix, start_revision or 0, previous)
+        return AsyncWatch(stream, None if start_revision else self._core)

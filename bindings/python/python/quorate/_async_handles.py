@@ -25,6 +25,7 @@ from quorate._values import (
     PutResult,
     RemovalReason,
     TxnResult,
+    WatchBatch,
 )
 
 T = TypeVar("T")
@@ -76,6 +77,24 @@ class AsyncStream(Generic[T]):
             self._stream.close()
         except ForkedClientError:
             pass
+
+
+class AsyncWatch(AsyncStream[WatchBatch]):
+    """The changes of keys. ``await`` and ``async with`` wait until a server has the watch."""
+
+    def __init__(self, stream: _quorate.Stream[WatchBatch], core: _quorate.Core | None) -> None:
+        """``core`` is ``None`` for a watch with a start revision, which need not wait."""
+        super().__init__(stream)
+        self._core = core
+
+    def __await__(self) -> Generator[Any, None, AsyncWatch]:
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> AsyncWatch:
+        if self._core is not None:
+            await _loop.run(self._core.watches_started())
+            self._core = None
+        return self
 
 
 class AsyncLostSignal:
@@ -295,8 +314,7 @@ class AsyncWork(_AsyncGuard):
 
 
 class AsyncLockGuard(_AsyncGuard):
-    """A held lock, permit or barrier, renewed in the background. Losing the last reference releases
-    it, with a ``DroppedHandleWarning``."""
+    """A held lock, permit or barrier, renewed in the background."""
 
     _consequence = "the lock was released"
     _kind = "lock"
@@ -331,11 +349,11 @@ class AsyncLock:
         self._acquisitions: Acquisitions[AsyncLockGuard] = Acquisitions(name)
         self.name = name
 
-    async def acquire(self, *, keep: bool = False) -> AsyncLockGuard:
+    async def acquire(self, *, keep: bool = True) -> AsyncLockGuard:
         """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
 
-        It is held until ``release()``, as long as the program keeps this object or the guard.
-        ``keep``: hold it without either, until it is released or the client is closed.
+        It is held until it is released, or the client is closed.
+        ``keep=False``: end it when its last reference goes.
         """
         held = await _loop.run(self._request(start_limits(self._limits, check_in_task)))
         guard = AsyncLockGuard(held, self._cancel_on_loss)
@@ -363,8 +381,7 @@ class AsyncLock:
 
 
 class AsyncLeadership(_AsyncFenced):
-    """Leadership, renewed in the background. Losing the last reference resigns, with a
-    ``DroppedHandleWarning``."""
+    """Leadership, renewed in the background."""
 
     _consequence = "the leadership was resigned"
 
@@ -388,7 +405,7 @@ class AsyncLeadership(_AsyncFenced):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: Duration = 10.0,
-        keep: bool = False,
+        keep: bool = True,
     ) -> Entering[AsyncRegistration]:
         """Like the client's ``register``, but the instance is listed only while this leadership is
         held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
@@ -418,8 +435,7 @@ class AsyncLeadership(_AsyncFenced):
 
 
 class AsyncLease(Leased, _AsyncRenewed):
-    """A lease, renewed in the background; keys put with it are deleted when it ends. Losing the
-    last reference revokes it, with a ``DroppedHandleWarning``."""
+    """A lease, renewed in the background; keys put with it are deleted when it ends."""
 
     async def revoke(self) -> None:
         """Ends it now. Does nothing the second time. Raises ``SessionExpiredError`` if it had
@@ -435,7 +451,7 @@ class AsyncLease(Leased, _AsyncRenewed):
 
 class AsyncRegistration(Registered, _AsyncHeld):
     """A registered instance. It stays registered, through broken connections and restarted
-    servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
+    servers, until it is deregistered or its client is closed."""
 
     async def wait_evicted(self, timeout: Duration | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds

@@ -28,9 +28,9 @@ class _BaseBarrier:
 class Barrier(_BaseBarrier):
     """Programs wait at a barrier while it is set or held."""
 
-    def hold(self, *, ttl: Duration = 10.0, keep: bool = False) -> LockGuard:
+    def hold(self, *, ttl: Duration = 10.0, keep: bool = True) -> LockGuard:
         """Sets the barrier until the guard is released, or for ``ttl`` seconds after this program dies. Raises
-        ``ConflictError`` if it is set or held. ``keep``: hold it without a variable."""
+        ``ConflictError`` if it is set or held. ``keep=False``: end it when its last reference goes."""
         return hand_over(_BarrierGuard(self._barrier.hold(ttl).wait()), self._core, call_site(), keep)
 
     def set(self) -> None:
@@ -51,7 +51,7 @@ class AsyncBarrier(_BaseBarrier):
     """A ``Barrier`` for asyncio."""
 
     def hold(
-        self, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = False
+        self, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = True
     ) -> Entering[AsyncLockGuard]:
         """See ``Barrier.hold``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
         when the hold is lost."""
@@ -128,9 +128,9 @@ class _BaseDoubleBarrier:
 class DoubleBarrier(_BaseDoubleBarrier):
     """A fixed number of participants start together and end together, round after round."""
 
-    def enter(self, *, keep: bool = False) -> Participant:
+    def enter(self, *, keep: bool = True) -> Participant:
         """Waits until the round is complete: ``with barrier.enter():``. Raises ``QuorateTimeoutError``, or
-        ``ConflictError`` if a participant has another count. ``keep``: take part without a variable."""
+        ``ConflictError`` if a participant has another count. ``keep=False``: end it when its last reference goes."""
         participant = Participant(self._barrier.enter().wait(), self._timeout)
         return hand_over(participant, self._core, call_site(), keep)
 
@@ -138,7 +138,7 @@ class DoubleBarrier(_BaseDoubleBarrier):
 class AsyncDoubleBarrier(_BaseDoubleBarrier):
     """A ``DoubleBarrier`` for asyncio."""
 
-    def enter(self, *, cancel_on_loss: bool = True, keep: bool = False) -> Entering[AsyncParticipant]:
+    def enter(self, *, cancel_on_loss: bool = True, keep: bool = True) -> Entering[AsyncParticipant]:
         """See ``DoubleBarrier.enter``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the
         block's task when the participation is lost."""
         site = call_site()

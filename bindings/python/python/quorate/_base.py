@@ -63,6 +63,7 @@ class BaseClient:
         caller: str | None = None,
         zone: str | None = None,
         ignore_policies: bool | str = False,
+        admit_without_policy: bool | str = False,
     ) -> None:
         """Does not connect yet: see ``connected``.
 
@@ -70,7 +71,9 @@ class BaseClient:
         separated by commas. Default: ``QUORATE_ENDPOINTS``, or else ``127.0.0.1:2379``.
         ``namespace``: that of services. Default: ``QUORATE_NAMESPACE`` if no ``servers`` are
         given, or else ``default``.
-        ``cache_dir``: where discovered services survive a restart of this program.
+        ``cache_dir``: the directory in which services, policies and configurations survive a restart of
+        this program, or ``"off"``. Default: ``QUORATE_CACHE_DIR``, or else ``quorate`` in the user's
+        cache directory.
         ``request_timeout``: seconds a call may take, failover included. Like every time, it may
         also be text such as ``"1m30s"``, or a ``timedelta``.
         ``algorithm``: how instances are picked.
@@ -106,11 +109,13 @@ class BaseClient:
         else those of the first instance that this client registers.
         ``ignore_policies``: pick and admit as if no service had a policy; also
         ``QUORATE_IGNORE_POLICIES``.
+        ``admit_without_policy``: admit every call while no server is reachable and the disk cache
+        lacks the policy; also ``QUORATE_ADMIT_WITHOUT_POLICY``.
         """
         servers = _addresses(servers)
         if redirected := _testing.hook and _testing.hook.redirect(servers, namespace):
             servers, namespace = [redirected[0]], redirected[1]
-            cache_dir = static_instances = backup_endpoints = None
+            cache_dir, static_instances, backup_endpoints = "off", None, None
             # An empty option also overrides its variable.
             tls_ca = tls_cert = tls_key = tls_server_name = credentials = backup_credentials = ""
             user = password = password_file = token = ""
@@ -146,6 +151,7 @@ class BaseClient:
             caller,
             zone,
             ignore_policies,
+            admit_without_policy,
         )
         if redirected:
             _testing.track(self)

@@ -70,11 +70,11 @@ class _BaseElection:
 class Election(_BaseElection):
     """One leader at a time, known to all who ask."""
 
-    def campaign(self, value: str | bytes, *, timeout: Duration | None = None, keep: bool = False) -> Leadership:
+    def campaign(self, value: str | bytes, *, timeout: Duration | None = None, keep: bool = True) -> Leadership:
         """Waits to become the leader, in the order of arrival; others then see ``value``.
 
         ``timeout``: seconds to wait; 0 tries once.
-        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
+        ``keep=False``: end it when its last reference goes.
         """
         with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
             leadership = self._core.campaign(self.name, value, self._ttl, timeout, limits).wait()
@@ -115,14 +115,14 @@ class AsyncElection(_BaseElection):
     """One leader at a time, known to all who ask."""
 
     def campaign(
-        self, value: str | bytes, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False
+        self, value: str | bytes, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = True
     ) -> Entering[AsyncLeadership]:
         """Waits to become the leader, in the order of arrival; others then see ``value``. Await
         it, or enter it with ``async with``: if leadership is lost meanwhile, the block's task is
         cancelled, and leaving it raises ``LockLostError``.
 
         ``timeout``: seconds to wait; 0 tries once.
-        ``keep``: lead without a variable, until ``resign()`` or the client is closed.
+        ``keep=False``: end it when its last reference goes.
         """
         site = call_site()
 

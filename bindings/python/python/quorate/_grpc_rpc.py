@@ -210,8 +210,7 @@ class Rpc:
             headers = {name: _quorate.header_text(_text(self._metadata, name)) for name in service._routing_headers()}
             call = "POST", self.method.path, self._labels, _text(self._metadata, _context.BAGGAGE)
             self._attempts = service._attempts(*call, headers, min(max(target.retries, 0), 0xFFFF))
-            # A stream makes an offer too, as a call that cannot run twice: the core warns of an adapter without one.
-            self._attempts.is_idempotent = bool(self._is_idempotent and self._may_hedge)
+            # A stream makes an offer too, because the core warns of an adapter without one.
             self._attempts.offer_hedge(target.hedge)
             self._attempts.is_idempotent = bool(self._is_idempotent)
             try:

@@ -138,8 +138,8 @@ class Registered(Handle):
 
     @property
     def evicted(self) -> RemovalReason | None:
-        """Why somebody else removed it for good, or ``replaced`` if another program registered
-        its id. Such a one is not put back."""
+        """Why somebody else removed it, or ``replaced`` if its id was registered again. Only one
+        that another program has replaced is put back, when that one has gone."""
         return self._registration.evicted()
 
 

@@ -16,7 +16,7 @@ from quorate._values import Duration
 
 class Run(Work):
     """The right to run a job for one scheduled time. A ``with`` block records it as done, unless an exception ends the
-    block, which releases it. So does losing the last reference, with a ``DroppedHandleWarning``."""
+    block, which releases it."""
 
     _consequence = "the run was released to other replicas"
 
@@ -71,9 +71,9 @@ class _BaseOnce:
 class Once(_BaseOnce):
     """One scheduled time of a job."""
 
-    def acquire(self, *, keep: bool = False) -> Run | None:
+    def acquire(self, *, keep: bool = True) -> Run | None:
         """The right to run the job, or ``None`` if it is done. Waits while another replica runs it. Raises
-        ``QuorateTimeoutError``. ``keep``: hold the run without a variable."""
+        ``QuorateTimeoutError``. ``keep=False``: end it when its last reference goes."""
         guard = self._once.acquire(start_limits(self._limits, check_on_thread)).wait()
         return None if guard is None else hand_over(Run(guard), self._core, call_site(), keep)
 
@@ -92,7 +92,7 @@ class Once(_BaseOnce):
 class AsyncOnce(_BaseOnce):
     """A ``Once`` for asyncio."""
 
-    async def acquire(self, *, cancel_on_loss: bool = True, keep: bool = False) -> AsyncRun | None:
+    async def acquire(self, *, cancel_on_loss: bool = True, keep: bool = True) -> AsyncRun | None:
         """See ``Once.acquire``. ``cancel_on_loss``: cancel the task of the run's block when the run is lost."""
         guard = await _loop.run(self._once.acquire(start_limits(self._limits, check_in_task)))
         return None if guard is None else hand_over(AsyncRun(guard, cancel_on_loss), self._core, call_site(), keep)

@@ -1,5 +1,5 @@
-"""Who keeps a handle alive: the program's variable, the package (``keep=True``), or nobody, which
-releases it with a warning."""
+"""Keeps handles alive, so that the garbage collector releases nothing. One made with ``keep=False`` is
+released with its last reference, and a warning."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from quorate._errors import FailedPreconditionError, ForkedClientError
 
 class DroppedHandleWarning(RuntimeWarning):
     """Something held, such as a lock, claim, lease or registration, was released because the program
-    lost its last reference to the handle."""
+    passed ``keep=False`` and lost its last reference to the handle."""
 
 
 class CallSite(NamedTuple):
@@ -66,7 +66,7 @@ class Handle:
         warnings.warn_explicit(
             f"{self._consequence} because the handle created here was garbage-collected; "
             "use a 'with' block, keep the handle in a variable until you release it, "
-            "or pass keep=True",
+            "or remove keep=False",
             DroppedHandleWarning,
             site.filename,
             site.line,
@@ -79,7 +79,7 @@ H = TypeVar("H", bound=Handle)
 
 
 class _Kept:
-    """The handles created with ``keep=True``. Those that have ended are removed whenever the
+    """The handles that are kept. Those that have ended are removed whenever the
     table has doubled, so it has at most twice the peak number of active handles, plus one."""
 
     def __init__(self) -> None:
@@ -156,7 +156,7 @@ class Acquisitions(Generic[G]):
                 inherited._guard.is_released()  # Raises ForkedClientError.
             raise FailedPreconditionError(
                 f'lock "{self._name}" is not held through this object; '
-                "call its acquire() or acquire(keep=True) before release()"
+                "call its acquire() before release()"
             )
         own = [guard for guard, acquirer in guards if acquirer == owner]
         return own[-1] if own else guards[0][0]

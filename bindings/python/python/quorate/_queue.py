@@ -61,7 +61,7 @@ class _Claimed(Fenced):
 
 class Claim(_Claimed, Work):
     """An item that no other consumer gets while the claim is held. A ``with`` block acknowledges it, unless an
-    exception ends the block, which releases it. So does losing the last reference, with a ``DroppedHandleWarning``."""
+    exception ends the block, which releases it."""
 
     def __init__(self, guard: _quorate.Guard, item: QueueItem) -> None:
         super().__init__(guard)
@@ -156,11 +156,11 @@ class Queue(_BaseQueue):
         limits = start_limits(self._limits, check_on_thread)
         Threads(self._core, self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
 
-    def claim(self, *, timeout: Duration | None = None, keep: bool = False) -> Claim:
+    def claim(self, *, timeout: Duration | None = None, keep: bool = True) -> Claim:
         """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
 
         ``timeout``: seconds to wait; 0 tries once.
-        ``keep``: hold the claim without a variable, until it ends or the client is closed.
+        ``keep=False``: end it when its last reference goes.
         """
         claim = Claim(*self._queue.claim(timeout, start_limits(self._limits, check_on_thread)).wait().deliver())
         return hand_over(claim, self._core, call_site(), keep)
@@ -224,7 +224,7 @@ class AsyncQueue(_BaseQueue):
         await Tasks(self._core, runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
 
     def claim(
-        self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = False
+        self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = True
     ) -> Entering[AsyncClaim]:
         """See ``Queue.claim``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
         when the claim is lost."""

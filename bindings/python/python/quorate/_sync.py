@@ -77,7 +77,7 @@ class Client(BaseClient):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: Duration = 10.0,
-        keep: bool = False,
+        keep: bool = True,
     ) -> Registration:
         """Registers an instance; returns when a server has it.
 
@@ -86,7 +86,7 @@ class Client(BaseClient):
         ``id``: unique in the service; the address by default.
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
-        ``keep``: stay registered without a variable, until ``deregister()`` or ``close()``.
+        ``keep=False``: end it when its last reference goes.
         """
         site = call_site()
         operation = registering(
@@ -162,13 +162,12 @@ class Client(BaseClient):
         name: str,
         *,
         ttl: Duration = 10.0,
-        keep: bool = False,
+        keep: bool = True,
         shared: bool = False,
         limits: HoldLimits | None = None,
     ) -> LockGuard:
         """Takes the lock if nobody holds it and nobody waits for it, or raises
-        ``ConflictError``. ``keep``: hold it without a variable, until ``unlock()`` or
-        ``close()``. ``shared``: a read lock, which other shared holders do not block."""
+        ``ConflictError``. ``keep=False``: end it when its last reference goes. ``shared``: a read lock, which other shared holders do not block."""
         started = start_limits(limits, check_on_thread)
         guard = LockGuard(self._core.try_lock(name, ttl, shared, started).wait())
         return hand_over(guard, self._core, call_site(), keep)
@@ -193,9 +192,8 @@ class Client(BaseClient):
         """An election, in which leadership outlives a program that vanishes by ``ttl`` seconds."""
         return Election(self._core, name, ttl, limits)
 
-    def lease(self, ttl: Duration, *, keep: bool = False) -> Lease:
-        """Takes a lease of so many seconds, and renews it. ``keep``: renew it without a variable,
-        until ``revoke()`` or ``close()``."""
+    def lease(self, ttl: Duration, *, keep: bool = True) -> Lease:
+        """Takes a lease of so many seconds, and renews it. ``keep=False``: end it when its last reference goes."""
         lease = Lease(self._core, self._core.lease(ttl).wait())
         return hand_over(lease, self._core, call_site(), keep)
 
@@ -424,5 +422,10 @@ class Client(BaseClient):
     ) -> Stream[WatchBatch]:
         """Every change of a key, or of all keys that begin with it, in order and without gaps,
         from now or from ``start_revision`` on. Raises ``OutOfRangeError`` if the history it needs
-        was compacted away."""
-        return Stream(self._core.watch(key, prefix, start_revision or 0, previous))
+        was compacted away.
+
+        Without ``start_revision``, this waits for a server. The watch then delivers every later write."""
+        stream = Stream(self._core.watch(key, prefix, start_revision or 0, previous))
+        if not start_revision:
+            self._core.watches_started().wait()
+        return stream

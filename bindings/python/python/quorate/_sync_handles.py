@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import queue
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -180,8 +181,7 @@ class Work(_Fenced):
 
 
 class LockGuard(_Fenced):
-    """A held lock, permit or barrier, renewed in the background. Losing the last reference releases
-    it, with a ``DroppedHandleWarning``."""
+    """A held lock, permit or barrier, renewed in the background."""
 
     _consequence = "the lock was released"
 
@@ -216,11 +216,11 @@ class Lock:
         self._acquisitions: Acquisitions[LockGuard] = Acquisitions(name)
         self.name = name
 
-    def acquire(self, *, keep: bool = False) -> LockGuard:
+    def acquire(self, *, keep: bool = True) -> LockGuard:
         """Waits for the lock, first come, first served. Raises ``QuorateTimeoutError``.
 
-        It is held until ``release()``, as long as the program keeps this object or the guard.
-        ``keep``: hold it without either, until it is released or the client is closed.
+        It is held until it is released, or the client is closed.
+        ``keep=False``: end it when its last reference goes.
         """
         guard = LockGuard(self._request(start_limits(self._limits, check_on_thread)).wait())
         self._acquisitions.add(guard, threading.get_ident())
@@ -246,8 +246,7 @@ class Lock:
 
 
 class Leadership(_Fenced):
-    """Leadership, renewed in the background. Losing the last reference resigns, with a
-    ``DroppedHandleWarning``."""
+    """Leadership, renewed in the background."""
 
     _consequence = "the leadership was resigned"
 
@@ -269,7 +268,7 @@ class Leadership(_Fenced):
         metadata: Mapping[str, str] | None = None,
         status: InstanceStatus = "up",
         ttl: Duration = 10.0,
-        keep: bool = False,
+        keep: bool = True,
     ) -> Registration:
         """Like the client's ``register``, but the instance is listed only while this leadership is
         held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
@@ -292,8 +291,7 @@ class Leadership(_Fenced):
 
 
 class Lease(Leased, _Renewed):
-    """A lease, renewed in the background; keys put with it are deleted when it ends. Losing the
-    last reference revokes it, with a ``DroppedHandleWarning``."""
+    """A lease, renewed in the background; keys put with it are deleted when it ends."""
 
     def revoke(self) -> None:
         """Ends it now. Does nothing the second time. Raises ``SessionExpiredError`` if it had
@@ -309,7 +307,7 @@ class Lease(Leased, _Renewed):
 
 class Registration(Registered, _Held):
     """A registered instance. It stays registered, through broken connections and restarted
-    servers, until it is deregistered or the last reference is lost (``DroppedHandleWarning``)."""
+    servers, until it is deregistered or its client is closed."""
 
     def wait_evicted(self, timeout: Duration | None = None) -> RemovalReason | None:
         """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds
@@ -331,7 +329,7 @@ class Registration(Registered, _Held):
         """Calls ``healthy`` on a thread, now and every ``interval`` seconds, for as long as the
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
-        is up. One that is draining stays so. A call that hangs is waited for."""
+        is up. One that is draining stays so. A call that hangs is overtaken after about 10 s."""
         check_on_thread(self._registration.checks(interval), healthy)
 
     def deregister(self) -> None:
@@ -342,19 +340,37 @@ class Registration(Registered, _Held):
 
 
 def check_on_thread(checks: _quorate.Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
-    arguments = (Stream(checks), healthy)
-    threading.Thread(target=_answer, args=arguments, name="quorate-check", daemon=True).start()
+    """The calls stay on one thread, which may have its own connections, until one of them hangs."""
+    questions: queue.Queue[_quorate.Check | None] = queue.Queue()
+    idle = threading.Semaphore(0)
+
+    def answer() -> None:
+        # Only the end of the program, or a fork, fails it.
+        with suppress(QuorateError):
+            while question := questions.get():
+                result = _result(healthy)
+                idle.release()
+                question.report(result)
+        questions.put(None)
+
+    def dispatch() -> None:
+        # At the end of the program, no thread can start.
+        with suppress(QuorateError, RuntimeError):
+            for question in Stream(checks):
+                if not idle.acquire(blocking=False):
+                    threading.Thread(target=answer, name="quorate-check", daemon=True).start()
+                questions.put(question)
+        questions.put(None)
+
+    threading.Thread(target=dispatch, name="quorate-check", daemon=True).start()
 
 
-def _answer(questions: Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
-    # Only the end of the program, or a fork, fails it.
-    with suppress(QuorateError):
-        for question in questions:
-            try:
-                answer = healthy()
-                if inspect.isawaitable(answer):
-                    raise TypeError("an async health check requires an AsyncClient")
-                question.report(None if answer is None else bool(answer))
-            except Exception:
-                logger.exception("a health check raised an exception")
-                question.report(False)
+def _result(healthy: Callable[[], object]) -> bool | None:
+    try:
+        result = healthy()
+        if inspect.isawaitable(result):
+            raise TypeError("an async health check requires an AsyncClient")
+        return None if result is None else bool(result)
+    except Exception:
+        logger.exception("a health check raised an exception")
+        return False

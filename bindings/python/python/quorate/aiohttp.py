@@ -68,7 +68,7 @@ class Middleware:
         """``is_service``: which hosts are services. ``labels``: the labels for the policy's routes, or a function that
         returns a request's. ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
         failure. ``classify``: returns a response's outcome, or ``None`` for the default. ``hedge``: also send a late
-        idempotent request to another instance, unless the policy sets ``hedge``."""
+        read to another instance, unless the policy sets ``hedge``."""
         self._client = client
         self._is_service = is_service
         self._options = Options(retries, labels, json_rpc, classify, bool(hedge))

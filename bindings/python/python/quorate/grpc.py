@@ -79,7 +79,8 @@ class Channel(_Kinds, grpc.Channel):
     ``idempotent``: whether calls may run twice; or a function of ``/package.Service/Method``.
     ``retries``: the number of other instances that a call may be sent to, unless the policy sets ``attempts``.
     ``labels``: for the policy's routes; or a function of the method.
-    ``hedge``: also send a late idempotent unary call to another instance, unless the policy sets ``hedge``.
+    ``hedge``: also send a late unary call with the label ``quorate.safe_to_race`` to another instance, unless the
+    policy sets ``hedge``.
     """
 
     def __init__(

@@ -82,7 +82,7 @@ class Transport(httpx.BaseTransport):
         ``labels``: the labels for the policy's routes, or a function that returns a request's.
         ``json_rpc``: label each call with its JSON-RPC method, and count a server's error as a
         failure. ``classify``: returns a response's outcome, or ``None`` for the default.
-        ``hedge``: also send a late idempotent request to another instance, unless the policy sets
+        ``hedge``: also send a late read to another instance, unless the policy sets
         ``hedge``."""
         self._client = client
         self._transports = Transports(httpx, httpx.Client, httpx.HTTPTransport, wrapped, trust_env)

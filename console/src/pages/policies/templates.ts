@@ -13,7 +13,7 @@ const CALLS = `# Timeouts and retries:
 
 const SERVICE = `${CALLS}
 # Admit only these callers, and limit their rate:
-# callers: {allow: [web], mode: audit}
+# callers: {verified: false, allow: [web], mode: audit}
 # limits: [{name: total, rate: 1000/s, scope: fleet}]
 
 # Send an alert:

@@ -89,7 +89,7 @@ impl Caller {
         })
     }
 
-    /// Also sends a late idempotent request to another instance, unless the service's policy sets `hedge`.
+    /// Also sends a late read to another instance, unless the service's policy sets `hedge`.
     #[must_use]
     pub fn hedged(mut self) -> Self {
         self.hedge = true;

@@ -8,22 +8,23 @@ use std::sync::atomic::Ordering;
 use tokio::task::spawn_blocking;
 
 use super::shared::Shared;
+use crate::driver::cache_names::FileName;
 use crate::driver::disk::Disk;
 use crate::engine::config::{CacheUpdate, Record};
 
 #[derive(Clone)]
 pub(super) struct CacheFile {
-    pub(super) disk: Disk,
-    pub(super) name: Arc<str>,
+    pub(super) disk: Arc<Disk>,
+    pub(super) name: FileName,
     /// For a document with profiles: the file that a release without profiles has written for it.
-    pub(super) former_name: Option<Arc<str>>,
+    pub(super) without_profiles: Option<FileName>,
 }
 
 impl CacheFile {
     pub(super) async fn load(self) -> Option<Record> {
         let load = spawn_blocking(move || {
             let own = self.disk.load_config(&self.name);
-            own.or_else(|| self.disk.load_former_config(&self.former_name?))
+            own.or_else(|| self.disk.load_without_profiles(&self.without_profiles?))
         });
         load.await.ok().flatten()
     }

@@ -18,8 +18,6 @@ use super::shared::{Shared, StopOnDrop};
 use super::subscriber::Subscriber;
 use super::{Config, ConfigSnapshot, directory};
 use crate::Client;
-use crate::driver::config_file;
-use crate::driver::disk::Disk;
 use crate::engine::config::ConfigState;
 
 type Verdict = Result<(), Box<dyn std::error::Error + Send + Sync>>;
@@ -83,7 +81,7 @@ impl ConfigRequest {
     }
 
     /// Reads the current values. If no server is reachable, or the values are rejected or too large, it starts with
-    /// the last good ones in the [cache directory](crate::Builder::cache_dir).
+    /// the last good ones in the [cache directory](crate::Builder::cache_dir). A document with secrets is not cached.
     ///
     /// # Errors
     /// `InvalidArgument` for an empty prefix; `PermissionDenied` or `Unauthenticated`. Without cached values also
@@ -115,17 +113,19 @@ impl ConfigRequest {
         } else {
             (None, directory(&self.prefix)?)
         };
-        let file_name =
-            |prefix: &str| config_file::file_name(options, prefix, self.json, has_validator);
         let without_profiles = document.as_ref().map(|one| qualified_name(&one.key));
-        let cache = options.cache_dir.clone().map(|directory| CacheFile {
-            disk: Disk::new(directory, inner.session.disk_counts()),
-            name: file_name(&prefix).into(),
-            former_name: without_profiles
-                .filter(|name| *name != prefix)
-                .map(|name| file_name(&name).into()),
+        let cache = inner.session.shared.disk.clone().map(|disk| {
+            let file_name = |prefix: &str| disk.names.config(prefix, self.json, has_validator);
+            CacheFile {
+                name: file_name(&prefix),
+                without_profiles: without_profiles
+                    .filter(|name| *name != prefix)
+                    .map(|name| file_name(&name)),
+                disk,
+            }
         });
-        let state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
+        let mut state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
+        state.is_cache_reserve = options.has_default_cache;
         let stop = inner.closing.child_token();
         let shared = Arc::new(Shared {
             prefix,

@@ -141,7 +141,7 @@ impl Subscriber {
         let (cluster, replaced) = (servers.cluster_id(), servers.cluster_replaced());
         let stream_broken = client.inner.watches.broken();
         let options = WatchOptions::new().prefix();
-        let mut watch = client.watch(prefix, options.start_revision(read.revision + 1))?;
+        let mut watch = client.start_watch(prefix, options.start_revision(read.revision + 1))?;
         (self.shared).update(|state| state.read(cluster, read.revision, &read.kvs, sent));
         drop(read);
         let apply = async {

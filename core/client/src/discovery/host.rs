@@ -13,7 +13,6 @@ use tokio::time::{Instant, timeout};
 use super::service::Service;
 use super::{ServiceHandle, discover};
 use crate::client::Client;
-use crate::driver::disk;
 use crate::engine::view::CacheState;
 
 /// The maximum number of spellings of one host that a search subscribes to, from each source.
@@ -104,11 +103,11 @@ impl Search<'_> {
     async fn run(&self) -> Result<(), Error> {
         let options = &self.client.inner.options;
         self.subscribe(options.static_instances.keys().map(String::as_str))?;
-        if let Some(directory) = options.cache_dir.clone()
+        if let Some(disk) = self.client.inner.session.shared.disk.clone()
             && self.host.spellings.names.load().is_none()
         {
             let key = self.host.key.clone();
-            let reading = tokio::task::spawn_blocking(move || disk::spellings(&directory, &key));
+            let reading = tokio::task::spawn_blocking(move || disk.spellings(&key));
             if let Ok(Ok(names)) = timeout(DISK_TIMEOUT, reading).await {
                 self.subscribe(names.iter().map(String::as_str))?;
             }

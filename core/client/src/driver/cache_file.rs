@@ -1,4 +1,4 @@
-//! The bytes of a cached view, and its file's name.
+//! The bytes of a cached view.
 //!
 //! ```text
 //!   0  magic "QUORVIEW"    8 bytes
@@ -26,8 +26,6 @@ const HEADER: usize = 52;
 const COVERED: usize = 16;
 /// Largest file that is read or written.
 pub(crate) const LARGEST: u64 = 256 * 1024 * 1024;
-/// How the name of each file ends.
-pub(crate) const EXTENSION: &str = ".view";
 
 /// A view as it is kept on disk.
 #[derive(Clone, Debug, PartialEq)]
@@ -139,32 +137,6 @@ pub(super) fn unseal<'a>(magic: &[u8; 8], bytes: &'a [u8]) -> Result<(Header, &'
     Ok((header, payload))
 }
 
-pub(crate) fn file_name(service: &ServiceKey) -> String {
-    file_stem(service) + EXTENSION
-}
-
-pub(super) fn file_stem(service: &ServiceKey) -> String {
-    let (namespace, name) = (service.namespace(), service.name());
-    safe_stem(
-        &format!("{namespace}.{name}"),
-        &format!("{namespace}\0{name}"),
-    )
-}
-
-/// A name that no input can turn into a path: the harmless characters of `label`, then a hash of `full`.
-pub(super) fn safe_stem(label: &str, full: &str) -> String {
-    let readable: String = label
-        .chars()
-        .map(|c| match c {
-            'a'..='z' | 'A'..='Z' | '0'..='9' | '.' | '_' | '-' => c,
-            _ => '_',
-        })
-        .take(80)
-        .collect();
-    let hash = xxhash_rust::xxh3::xxh3_128(full.as_bytes());
-    format!("{readable}-{hash:032x}")
-}
-
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
 }
@@ -256,19 +228,6 @@ mod tests {
         let mut newer = encode(&service(), kept());
         newer[8] = 2;
         assert_eq!(decode(&service(), &newer), Err(Unusable::Foreign));
-    }
-
-    #[test]
-    fn names_cannot_leave_the_directory_or_meet() {
-        let name =
-            |namespace: &str, name: &str| file_name(&ServiceKey::new(namespace, name).unwrap());
-        let traversal = name("default", "a/../../../etc/passwd");
-        assert!(!traversal.contains('/') && !traversal.starts_with('.'));
-        assert_ne!(name("a.b", "c"), name("a", "b.c"));
-        assert_ne!(name("", "a/b"), name("", "a_b"));
-        assert!(!name("", "web").eq_ignore_ascii_case(&name("", "WEB")));
-        let longest = "x".repeat(255);
-        assert!(name(&longest, &longest).len() < 128);
     }
 
     proptest! {

@@ -181,6 +181,16 @@ impl Calls {
         }
     }
 
+    /// Returns when all watches so far have a start revision.
+    pub(crate) async fn watches_started(&self) -> Result<(), Error> {
+        let Some(newest) = self.watch_starts.newest() else {
+            return Ok(());
+        };
+        // Closing the client ends the watches, and so this wait.
+        let started = self.start_watches(Operation::plain("watch"), newest, now() + self.timeout);
+        started.await
+    }
+
     /// Returns when all watches up to `newest` have a start revision.
     async fn start_watches(
         &self,

@@ -1,8 +1,8 @@
-//! The bytes of a cached configuration, and its file's name.
+//! The bytes of a cached configuration.
 //!
 //! The header is that of [`cache_file`], with the magic `QUORCNFG`, a hash of the file's name in place of the epoch, and
 //! the time of the last confirmation as the write time. The payload is an `etcdserverpb.RangeResponse` whose `kvs` have a
-//! key without the prefix, a value and a `mod_revision`. A document's secret values are left out. `more` is set by
+//! key without the prefix, a value and a `mod_revision`. `more` is set by
 //! the releases that know profiles, and ignored by the others.
 
 use bytes::Bytes;
@@ -12,44 +12,18 @@ use quorate_proto::mvccpb::KeyValue;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cache_file::{self, Header, Unusable};
-use crate::builder::Options;
 use crate::engine::config::{ConfigSnapshot, ConfigValue, Record};
 use crate::kv::unsigned;
-use crate::security::Authentication;
 
 const MAGIC: &[u8; 8] = b"QUORCNFG";
-pub(crate) const EXTENSION: &str = ".config";
-
-/// A name for each cluster, user and prefix. The endpoints stand for the cluster, whose id is unknown while it is down.
-/// A reader that checks values has its own file, so that one that accepts anything does not replace its last good values.
-pub(crate) fn file_name(options: &Options, prefix: &str, json: bool, validated: bool) -> String {
-    let mut endpoints = options.endpoints.clone();
-    endpoints.sort_unstable();
-    endpoints.dedup();
-    let certificate = options.tls.as_ref().and_then(|tls| tls.cert.as_ref());
-    let user = match (&options.authentication, certificate) {
-        (Authentication::Password(user, _), _) => format!("user {user}"),
-        // Tokens are renewed, and the cache must outlast them.
-        (Authentication::Token(_), _) => "token".to_owned(),
-        (Authentication::None, Some(path)) => format!("certificate {}", path.display()),
-        (Authentication::None, None) => String::new(),
-    };
-    let endpoints = endpoints.join(",");
-    let identity = format!("{endpoints}\0{user}\0{json}\0{validated}\0{prefix}");
-    cache_file::safe_stem(prefix.trim_matches('/'), &identity) + EXTENSION
-}
 
 pub(crate) fn encode(name: &str, record: &Record) -> Vec<u8> {
-    let kvs = record
-        .snapshot
-        .iter()
-        .filter(|value| !value.is_secret())
-        .map(|value| KeyValue {
-            key: Bytes::copy_from_slice(value.key().as_bytes()),
-            value: Bytes::copy_from_slice(value.bytes()),
-            mod_revision: value.mod_revision(),
-            ..KeyValue::default()
-        });
+    let kvs = record.snapshot.iter().map(|value| KeyValue {
+        key: Bytes::copy_from_slice(value.key().as_bytes()),
+        value: Bytes::copy_from_slice(value.bytes()),
+        mod_revision: value.mod_revision(),
+        ..KeyValue::default()
+    });
     let payload = RangeResponse {
         kvs: kvs.collect(),
         more: true,
@@ -97,8 +71,9 @@ mod tests {
 
     use super::*;
     use crate::Client;
+    use crate::builder::Options;
     use crate::driver::disk::Disk;
-    use crate::security::Password;
+    use crate::security::{Authentication, Password};
 
     fn options(endpoints: &[&str], user: &str) -> Options {
         let mut options = Client::builder().endpoints(endpoints.to_vec()).options;
@@ -109,10 +84,11 @@ mod tests {
     #[test]
     fn a_file_of_format_1_is_found_and_read() {
         let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/stored/config-cache");
-        let disk = Disk::new(stored.join("format-1"), Default::default());
-        let options = options(&["db2:2379", "db1:2379"], "shop");
-        let name = file_name(&options, "shop/config/", false, true);
-        let record = disk.load_config(&name).unwrap();
+        let mut options = options(&["db2:2379", "db1:2379"], "shop");
+        options.cache_dir = Some(stored.join("format-1"));
+        let disk = Disk::of(&options).unwrap();
+        let file = disk.names.config("shop/config/", false, true);
+        let (record, name) = (disk.load_config(&file).unwrap(), &file.own);
         let values = (record.snapshot.iter()).map(|v| (v.key(), v.bytes(), v.mod_revision()));
         assert_eq!(
             values.collect::<Vec<_>>(),
@@ -122,21 +98,10 @@ mod tests {
         let confirmed_at = UNIX_EPOCH + Duration::from_millis(1_700_000_000_123);
         assert_eq!(record.confirmed_at, confirmed_at);
         assert!(
-            disk.load_former_config(&name).is_some() && !predates_profiles(&encode(&name, &record))
+            disk.load_without_profiles(&file).is_some()
+                && !predates_profiles(&encode(name, &record))
         );
-        let renamed = decode("other.config", &encode(&name, &record));
+        let renamed = decode("other.config", &encode(name, &record));
         assert_eq!(renamed.unwrap_err(), Unusable::Payload);
-    }
-
-    #[test]
-    fn clusters_users_and_prefixes_do_not_share_a_file() {
-        let name =
-            |endpoints, user, prefix| file_name(&options(endpoints, user), prefix, true, true);
-        let first = name(&["a:1", "b:1"], "one", "app/");
-        assert_eq!(first, name(&["b:1", "a:1"], "one", "app/"));
-        assert_ne!(first, name(&["c:1"], "one", "app/"));
-        assert_ne!(first, name(&["a:1", "b:1"], "two", "app/"));
-        assert_ne!(first, name(&["a:1", "b:1"], "one", "/app/"));
-        assert!(!name(&["a:1"], "one", "../../x/").contains('/'));
     }
 }

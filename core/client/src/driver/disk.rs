@@ -1,11 +1,11 @@
 //! The cache directory: a file for each service's view, each policy and each configuration, replaced whole or not at all.
 //!
-//! A file is written under a name of its own, synced, renamed over the old one, and the directory
-//! synced: whoever reads, at whatever moment and after whatever crash, finds the old view or the
-//! new one. Several processes may share a directory; the last to write wins. Trouble with the disk
-//! is counted and logged, and never stops discovery. Everything here blocks: not for async threads.
+//! A file is written under a temporary name, synced, and renamed over the old one, so a reader finds the old content or
+//! the new one, also after a crash. Several processes may share a directory; the last to write wins. Trouble with the
+//! disk is counted and logged, and never stops discovery. Everything here blocks: not for async threads.
 
-use std::fs::{self, File, OpenOptions};
+use std::cmp::Reverse;
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,16 +17,21 @@ use quorate_types::ServiceKey;
 
 pub(crate) use super::cache_file::Kept;
 use super::cache_file::{self, LARGEST, Unusable};
+use super::cache_names::{FileName, Names, is_of_cache};
 use super::{config_file, policy_file};
+use crate::builder::Options;
 use crate::engine::config::Record;
 
 /// A temporary file this old was left by a process that died.
 const ABANDONED: Duration = Duration::from_secs(600);
 /// Temporary names end so.
 const UNFINISHED: &str = ".tmp";
-/// File modes, before the umask.
-const SHARED: u32 = 0o666;
-const PRIVATE: u32 = 0o600;
+/// Beyond this size of the directory, the files that were written longest ago are removed.
+const MAX_BYTES: u64 = LARGEST;
+/// The least that a file counts, which bounds their number.
+const BLOCK: u64 = 4096;
+/// A client checks the directory's size when it first makes it grow, and again after adding this much.
+const SWEEP_AFTER: u64 = 16 * 1024 * 1024;
 
 /// What happened on the disk.
 #[derive(Debug, Default)]
@@ -39,76 +44,83 @@ pub(crate) struct DiskCounts {
     pub(crate) failed: AtomicU64,
 }
 
-/// The directory; cheap to clone.
-#[derive(Clone, Debug)]
+/// One client's access to the directory.
+#[derive(Debug)]
 pub(crate) struct Disk {
-    directory: Arc<Path>,
-    counts: Arc<DiskCounts>,
+    directory: PathBuf,
+    /// See [`Options::has_default_cache`].
+    pub(crate) is_default: bool,
+    pub(crate) names: Names,
+    pub(crate) counts: DiskCounts,
+    /// The bytes by which this client has made the directory grow.
+    added: AtomicU64,
 }
 
 impl Disk {
-    /// Does not touch the disk.
-    pub(crate) fn new(directory: PathBuf, counts: Arc<DiskCounts>) -> Self {
-        Self {
-            directory: directory.into(),
-            counts,
-        }
+    /// `None` if the cache is off. Does not touch the directory.
+    pub(crate) fn of(options: &Options) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            directory: options.cache_dir.clone()?,
+            is_default: options.has_default_cache,
+            names: Names::new(options),
+            counts: DiskCounts::default(),
+            added: AtomicU64::new(0),
+        }))
     }
 
     /// What an earlier run left of a service.
     pub(crate) fn load(&self, service: &ServiceKey) -> Option<Kept> {
-        let decode = |bytes: &[u8]| cache_file::decode(service, bytes);
-        self.read(&cache_file::file_name(service), decode)
+        let decode = |_: &str, bytes: &[u8]| cache_file::decode(service, bytes);
+        self.read(&self.names.view(service), decode)
     }
 
     /// The policy that an earlier run left, and its cluster.
     pub(crate) fn load_policy(&self, service: &ServiceKey) -> Option<(u64, v1::ServicePolicy)> {
-        let decode = |bytes: &[u8]| policy_file::decode(service, bytes);
-        self.read(&policy_file::file_name(service), decode)
+        let decode = |_: &str, bytes: &[u8]| policy_file::decode(service, bytes);
+        self.read(&self.names.policy(service), decode)
     }
 
-    /// The configuration that an earlier run left in the file of this name.
-    pub(crate) fn load_config(&self, name: &str) -> Option<Record> {
-        self.read(name, |bytes| config_file::decode(name, bytes))
+    /// The configuration that an earlier run left.
+    pub(crate) fn load_config(&self, file: &FileName) -> Option<Record> {
+        self.read(file, config_file::decode)
     }
 
     /// Only a file of a release without profiles. A later one's has the values of a reader that has named none.
-    pub(crate) fn load_former_config(&self, name: &str) -> Option<Record> {
-        let decode = |bytes: &[u8]| {
+    pub(crate) fn load_without_profiles(&self, file: &FileName) -> Option<Record> {
+        let decode = |name: &str, bytes: &[u8]| {
             config_file::decode(name, bytes)
                 .map(|record| config_file::predates_profiles(bytes).then_some(record))
         };
-        self.read(name, decode).flatten()
+        self.read(file, decode).flatten()
     }
 
-    fn read<T>(&self, name: &str, decode: impl Fn(&[u8]) -> Result<T, Unusable>) -> Option<T> {
+    fn read<T>(
+        &self,
+        file: &FileName,
+        decode: impl Fn(&str, &[u8]) -> Result<T, Unusable>,
+    ) -> Option<T> {
+        let mut names = [&file.own, &file.former].into_iter();
+        let name = names.find(|name| self.directory.join(name).exists())?;
         let path = self.directory.join(name);
-        let bytes = match read_bounded(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
-            Err(error) => {
-                self.counts.bad.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(path = %path.display(), %error, "cannot read a cache file");
-                return None;
-            }
+        let error = match read_bounded(&path).map(|bytes| decode(name, &bytes)) {
+            Ok(Ok(kept)) => return Some(kept),
+            Ok(Err(unusable)) => format!("{unusable:?}"),
+            Err(error) => error.to_string(),
         };
-        match decode(&bytes) {
-            Ok(kept) => Some(kept),
-            Err(unusable) => {
-                self.counts.bad.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(
-                    path = %path.display(), ?unusable,
-                    "ignoring an invalid cache file"
-                );
-                None
-            }
-        }
+        self.counts.bad.fetch_add(1, Ordering::Relaxed);
+        tracing::warn!(path = %path.display(), error, "ignoring an invalid cache file");
+        None
     }
 
     /// Writes a service's view, in place of what is there.
     pub(crate) fn save(&self, service: &ServiceKey, kept: Kept) {
-        let bytes = cache_file::encode(service, kept);
-        self.write(&cache_file::file_name(service), &bytes, SHARED);
+        self.write(
+            &self.names.view(service),
+            &cache_file::encode(service, kept),
+        );
+        // A sweep must not leave a view without its policy. The service may have none.
+        let policy = File::open(self.directory.join(self.names.policy(service).own));
+        let _ = policy.and_then(|file| file.set_modified(SystemTime::now()));
     }
 
     /// The same for its policy.
@@ -119,129 +131,122 @@ impl Disk {
         policy: v1::ServicePolicy,
     ) {
         let bytes = policy_file::encode(service, cluster, policy);
-        self.write(&policy_file::file_name(service), &bytes, SHARED);
+        self.write(&self.names.policy(service), &bytes);
     }
 
-    /// The same for a configuration, which may contain secrets.
-    pub(crate) fn save_config(&self, name: &str, record: &Record) {
-        self.write(name, &config_file::encode(name, record), PRIVATE);
+    /// The same for a configuration.
+    pub(crate) fn save_config(&self, file: &FileName, record: &Record) {
+        self.write(file, &config_file::encode(&file.own, record));
     }
 
-    pub(crate) fn remove(&self, name: &str) {
+    pub(crate) fn remove(&self, file: &FileName) {
+        self.remove_named(&file.own);
+        self.remove_named(&file.former);
+    }
+
+    fn remove_named(&self, name: &str) {
         let path = self.directory.join(name);
         if let Err(error) = fs::remove_file(&path)
-            && error.kind() != io::ErrorKind::NotFound
+            && path.exists()
         {
             tracing::warn!(path = %path.display(), %error, "cannot remove a cache file");
         }
     }
 
-    fn write(&self, name: &str, bytes: &[u8], mode: u32) {
-        let result = if bytes.len() as u64 > LARGEST {
-            Err(io::Error::new(
-                io::ErrorKind::FileTooLarge,
-                format!("{} bytes exceeds the limit of {LARGEST}", bytes.len()),
-            ))
-        } else {
-            self.replace(name, bytes, mode)
-        };
-        match result {
-            Ok(()) => {
-                self.counts.written.fetch_add(1, Ordering::Relaxed);
-            }
-            Err(error) => {
-                self.counts.failed.fetch_add(1, Ordering::Relaxed);
+    fn write(&self, file: &FileName, bytes: &[u8]) {
+        let before = fs::metadata(self.directory.join(&file.own));
+        if let Err(error) = self.replace(&file.own, bytes) {
+            // A read-only directory fails every write.
+            if self.counts.failed.fetch_add(1, Ordering::Relaxed) == 0 {
                 tracing::warn!(
-                    directory = %self.directory.display(), name, %error,
-                    "cannot write a cache file"
+                    directory = %self.directory.display(), %error,
+                    "cannot write the disk cache, so a restart during an outage would lack its data; \
+                     set QUORATE_CACHE_DIR to a writable directory, or to off"
                 );
             }
-        }
-    }
-
-    fn replace(&self, name: &str, bytes: &[u8], mode: u32) -> io::Result<()> {
-        fs::create_dir_all(&self.directory)?;
-        let (unfinished, mut file) = self.create_unfinished(name, mode)?;
-        let result = file
-            .write_all(bytes)
-            .and_then(|()| file.sync_all())
-            .and_then(|()| fs::rename(&unfinished, self.directory.join(name)));
-        if let Err(error) = result {
-            // Best effort: the next start sweeps what is left.
-            let _ = fs::remove_file(&unfinished);
-            return Err(error);
-        }
-        sync_directory(&self.directory)
-    }
-
-    /// A file of a name no other process or thread uses.
-    #[cfg_attr(not(unix), allow(unused_variables))]
-    fn create_unfinished(&self, name: &str, mode: u32) -> io::Result<(PathBuf, File)> {
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
-        let mut attempts = 0;
-        loop {
-            let unique = format!(
-                "{name}.{}.{:016x}{UNFINISHED}",
-                std::process::id(),
-                fastrand::u64(..)
-            );
-            let path = self.directory.join(unique);
-            match options.open(&path) {
-                Ok(file) => return Ok((path, file)),
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists && attempts < 8 => {
-                    attempts += 1;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
-    /// Removes what processes left that died while writing.
-    pub(crate) fn sweep(&self) {
-        let Ok(entries) = fs::read_dir(&self.directory) else {
             return;
-        };
-        let markers = [
-            cache_file::EXTENSION,
-            policy_file::EXTENSION,
-            config_file::EXTENSION,
-        ]
-        .map(|end| format!("{end}."));
-        for entry in entries.flatten() {
-            let name = entry.file_name();
-            let name = name.to_string_lossy();
-            let ours =
-                name.ends_with(UNFINISHED) && markers.iter().any(|marker| name.contains(marker));
-            let modified = entry.metadata().and_then(|meta| meta.modified());
-            let old = modified.is_ok_and(|modified| {
-                SystemTime::now()
-                    .duration_since(modified)
-                    .is_ok_and(|age| age > ABANDONED)
-            });
-            if ours && old {
-                // Another process may have been first.
-                let _ = fs::remove_file(entry.path());
+        }
+        self.counts.written.fetch_add(1, Ordering::Relaxed);
+        self.remove_named(&file.former);
+        let before = before.map_or(0, |metadata| cost(metadata.len()));
+        let growth = cost(bytes.len() as u64).saturating_sub(before);
+        let added = self.added.fetch_add(growth, Ordering::Relaxed);
+        if added.div_ceil(SWEEP_AFTER) != (added + growth).div_ceil(SWEEP_AFTER) {
+            self.sweep(MAX_BYTES);
+        }
+    }
+
+    fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        if bytes.len() as u64 > LARGEST {
+            let message = format!("{} bytes exceeds the limit of {LARGEST}", bytes.len());
+            return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+        }
+        let (mut directory, mut options) = (DirBuilder::new(), OpenOptions::new());
+        #[cfg(unix)]
+        {
+            std::os::unix::fs::DirBuilderExt::mode(&mut directory, 0o700);
+            std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        }
+        directory.recursive(true).create(&self.directory)?;
+        let (process, random) = (std::process::id(), fastrand::u64(..));
+        let unfinished =
+            (self.directory).join(format!("{name}.{process}.{random:016x}{UNFINISHED}"));
+        let mut file = options.write(true).create_new(true).open(&unfinished)?;
+        file.write_all(bytes)
+            .and_then(|()| file.sync_all())
+            .and_then(|()| fs::rename(&unfinished, self.directory.join(name)))
+            // Best effort: a sweep removes what is left.
+            .inspect_err(|_| _ = fs::remove_file(&unfinished))
+    }
+
+    /// Removes the oldest files beyond `max_bytes`, and those of processes that died while writing.
+    fn sweep(&self, max_bytes: u64) {
+        let mut files = Vec::from_iter(self.entries().filter_map(|(name, entry)| {
+            let metadata = entry.metadata().ok()?;
+            Some((Reverse(metadata.modified().ok()?), name, metadata.len()))
+        }));
+        files.sort_unstable();
+        let mut total = 0;
+        for (Reverse(modified), name, bytes) in files {
+            let is_unwanted = if name.ends_with(UNFINISHED) {
+                modified.elapsed().is_ok_and(|age| age > ABANDONED)
+            } else {
+                total += cost(bytes);
+                total > max_bytes
+            };
+            if is_unwanted {
+                self.remove_named(&name);
             }
         }
+    }
+
+    /// The cache's files, with their names. The directory may have others.
+    fn entries(&self) -> impl Iterator<Item = (String, fs::DirEntry)> {
+        let entries = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        entries
+            .filter_map(|entry| Some((entry.file_name().into_string().ok()?, entry)))
+            .filter(|(name, _)| is_of_cache(name))
+    }
+
+    /// The names of the cached services that differ from `service` in letter case at most. Misses a name
+    /// that is shortened or escaped in its file name.
+    pub(crate) fn spellings(&self, service: &ServiceKey) -> Vec<String> {
+        let start = service.namespace().len() + 1;
+        let spelling = |(file, _): (String, _)| {
+            let name = file.get(start..start + service.name().len());
+            let name = name.filter(|name| name.eq_ignore_ascii_case(service.name()))?;
+            let view = (self.names).view(&ServiceKey::new(service.namespace(), name).ok()?);
+            (file == view.own || file == view.former).then(|| name.to_owned())
+        };
+        self.entries().filter_map(spelling).collect()
     }
 }
 
-/// The names of the cached services that differ from `service` in letter case at most. Misses a name
-/// that is shortened or escaped in its file name.
-pub(crate) fn spellings(directory: &Path, service: &ServiceKey) -> Vec<String> {
-    let start = service.namespace().len() + 1;
-    let spelling = |entry: io::Result<fs::DirEntry>| {
-        let file = entry.ok()?.file_name().into_string().ok()?;
-        let name = file.get(start..start + service.name().len())?;
-        let key = ServiceKey::new(service.namespace(), name).ok()?;
-        (name.eq_ignore_ascii_case(service.name()) && cache_file::file_name(&key) == file)
-            .then(|| name.to_owned())
-    };
-    let entries = fs::read_dir(directory).into_iter().flatten();
-    entries.filter_map(spelling).collect()
+fn cost(bytes: u64) -> u64 {
+    bytes.next_multiple_of(BLOCK)
 }
 
 fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
@@ -258,26 +263,19 @@ fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-#[cfg(unix)]
-fn sync_directory(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
-}
-
-/// Directories cannot be synced there.
-#[cfg(not(unix))]
-fn sync_directory(_directory: &Path) -> io::Result<()> {
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use quorate_types::Instance;
 
     use super::*;
 
-    fn disk() -> (tempfile::TempDir, Disk) {
+    fn disk_at(directory: PathBuf) -> Arc<Disk> {
+        Disk::of(&crate::Client::builder().cache_dir(directory).options).unwrap()
+    }
+
+    fn disk() -> (tempfile::TempDir, Arc<Disk>) {
         let directory = tempfile::tempdir().unwrap();
-        let disk = Disk::new(directory.path().join("cache"), Arc::default());
+        let disk = disk_at(directory.path().join("cache"));
         (directory, disk)
     }
 
@@ -329,7 +327,7 @@ mod tests {
     fn a_bad_file_is_counted_ignored_and_replaced() {
         let (_directory, disk) = disk();
         disk.save(&service(), kept(1, 5));
-        let path = disk.directory.join(cache_file::file_name(&service()));
+        let path = disk.directory.join(disk.names.view(&service()).own);
         let whole = fs::read(&path).unwrap();
         fs::write(&path, &whole[..whole.len() / 2]).unwrap();
         assert_eq!(disk.load(&service()), None);
@@ -341,7 +339,7 @@ mod tests {
     #[test]
     fn something_else_in_its_place_is_no_panic() {
         let (_directory, disk) = disk();
-        let path = disk.directory.join(cache_file::file_name(&service()));
+        let path = disk.directory.join(disk.names.view(&service()).own);
         fs::create_dir_all(&path).unwrap();
         assert_eq!(disk.load(&service()), None);
         disk.save(&service(), kept(1, 1));
@@ -355,10 +353,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         fs::write(&file, b"").unwrap();
-        let disk = Disk::new(file.join("cache"), Arc::default());
+        let disk = disk_at(file.join("cache"));
         disk.save(&service(), kept(1, 1));
         assert_eq!(disk.load(&service()), None);
-        disk.sweep();
         assert_eq!(disk.counts.failed.load(Ordering::Relaxed), 1);
     }
 
@@ -371,15 +368,53 @@ mod tests {
             let file = File::create(path).unwrap();
             file.set_modified(SystemTime::now() - age).unwrap();
         };
-        stray("default.web-0.view.7.0a.tmp", ABANDONED * 2);
-        stray("default.web-0.view.8.0b.tmp", Duration::ZERO);
+        let view = disk.names.view(&service()).own;
+        stray(&format!("{view}.7.0a.tmp"), ABANDONED * 2);
+        stray(&format!("{view}.8.0b.tmp"), Duration::ZERO);
         stray("somebody-elses.tmp", ABANDONED * 2);
-        disk.sweep();
+        disk.sweep(MAX_BYTES);
         let mut left = files(&disk);
         left.sort();
         assert_eq!(left.len(), 3, "{left:?}");
         assert!(!left.iter().any(|name| name.contains(".7.")));
         assert_eq!(disk.load(&service()), Some(kept(1, 1)));
+    }
+
+    #[test]
+    fn a_new_file_displaces_the_oldest_and_a_policy_outlasts_its_view() {
+        let (_directory, disk) = disk();
+        disk.save_policy(&service(), 1, v1::ServicePolicy::default());
+        disk.save(&service(), kept(1, 1));
+        let huge = |name: &str| {
+            let file = File::create(disk.directory.join(name)).unwrap();
+            file.set_len(MAX_BYTES).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        };
+        huge(&disk.names.config("old/", false, false).own);
+        huge("somebody-elses.view");
+        let other = ServiceKey::new("", "other").unwrap();
+        disk_at(disk.directory.clone()).save(&other, kept(1, 1));
+        assert_eq!(files(&disk).len(), 4);
+        assert!(disk.directory.join("somebody-elses.view").exists());
+
+        disk.remove(&disk.names.view(&other));
+        disk.sweep(BLOCK);
+        assert!(disk.load(&service()).is_none() && disk.load_policy(&service()).is_some());
+    }
+
+    #[test]
+    fn a_file_under_its_former_name_is_read_until_it_is_replaced() {
+        let (_directory, disk) = disk();
+        disk.save(&service(), kept(1, 1));
+        let FileName { own, former } = disk.names.view(&service());
+        fs::rename(disk.directory.join(&own), disk.directory.join(former)).unwrap();
+        assert_eq!(disk.load(&service()), Some(kept(1, 1)));
+        assert_eq!(
+            disk.spellings(&ServiceKey::new("", "WEB").unwrap()),
+            ["web"]
+        );
+        disk.save(&service(), kept(2, 1));
+        assert_eq!(files(&disk), [own]);
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! Carries out what the engine decides: connections, calls, streams, tasks.
 
 mod cache_file;
+pub(crate) mod cache_names;
 pub(crate) mod call;
 pub(crate) mod channel;
 mod cluster;
-pub(crate) mod config_file;
+mod config_file;
 pub(crate) mod connection;
 pub(crate) mod connector;
 pub(crate) mod dialer;

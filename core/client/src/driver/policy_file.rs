@@ -1,4 +1,4 @@
-//! The bytes of a cached policy, and its file's name.
+//! The bytes of a cached policy.
 //!
 //! The header is that of [`cache_file`], with the magic `QUORPLCY` and the policy's `changed_at_ms` in place of the epoch.
 //! The payload is a `quorate.v1.ServicePolicy`.
@@ -12,11 +12,6 @@ use quorate_types::ServiceKey;
 use super::cache_file::{self, Header, Unusable};
 
 const MAGIC: &[u8; 8] = b"QUORPLCY";
-pub(crate) const EXTENSION: &str = ".policy";
-
-pub(crate) fn file_name(service: &ServiceKey) -> String {
-    cache_file::file_stem(service) + EXTENSION
-}
 
 pub(crate) fn encode(service: &ServiceKey, cluster: u64, mut policy: v1::ServicePolicy) -> Vec<u8> {
     policy.service = Some(service.into());

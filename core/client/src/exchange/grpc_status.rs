@@ -5,8 +5,31 @@ use std::time::Duration;
 use quorate_balance::Outcome;
 
 const RESOURCE_EXHAUSTED: i32 = 8;
-/// The words of the gRPC libraries of C, Go, Node.js and Java for a message over a size limit, sent or received.
-const OVERSIZED: [&str; 2] = ["larger than", "exceeds maximum size"];
+const INTERNAL: i32 = 13;
+/// The codes and words of the official gRPC libraries for a call that would fail at every instance: a message or its
+/// metadata is over a size limit, or the request cannot be serialized. A status has all the words of a row.
+const CALLERS_FAULTS: [(i32, &[&str]); 9] = [
+    // C, with C++, Python, Ruby and PHP; Go; Node.js
+    (RESOURCE_EXHAUSTED, &["message", "larger than"]),
+    (RESOURCE_EXHAUSTED, &["metadata size exceeds"]),
+    // Go, Java
+    (RESOURCE_EXHAUSTED, &["message too large"]),
+    (INTERNAL, &["header list size to send violates"]),
+    (RESOURCE_EXHAUSTED, &["message exceeds maximum size"]),
+    (INTERNAL, &["Header size exceeded max allowed size"]),
+    // .NET
+    (
+        RESOURCE_EXHAUSTED,
+        &["exceeds the maximum configured message size"],
+    ),
+    // Swift
+    (
+        RESOURCE_EXHAUSTED,
+        &["exceeded the configured maximum payload size"],
+    ),
+    // Node.js
+    (INTERNAL, &["Request message serialization failure"]),
+];
 
 /// The status and the trailer `grpc-retry-pushback-ms` with which a call has ended.
 #[derive(Clone, Copy, Debug)]
@@ -23,10 +46,10 @@ impl GrpcStatus<'_> {
     /// As [`Outcome::of_grpc`]. A message over a size limit is the caller's error, and no overload.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
-        let is_oversized = self.code == RESOURCE_EXHAUSTED
-            && self.message.contains("message")
-            && OVERSIZED.iter().any(|words| self.message.contains(words));
-        match is_oversized {
+        let matches = |(code, words): &(i32, &[&str])| {
+            self.code == *code && words.iter().all(|word| self.message.contains(word))
+        };
+        match CALLERS_FAULTS.iter().any(matches) {
             true => Outcome::Ok,
             false => Outcome::of_grpc(self.code, self.pause()),
         }
@@ -60,6 +83,15 @@ mod tests {
             ),
             ("Attempted to send message with a size larger than 8", true),
             ("gRPC message exceeds maximum size 4194304: 5000000", true),
+            (
+                "Received message exceeds the maximum configured message size.",
+                true,
+            ),
+            ("message too large 5000000 > 4194304", true),
+            (
+                "received metadata size exceeds hard limit (18013 vs. 16384)",
+                true,
+            ),
             ("the queue is larger than its limit", false),
             ("", false),
         ] {

@@ -4,10 +4,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quorate_balance::CallKind;
-use quorate_policy::Labels;
+use quorate_policy::{Labels, READ_METHODS};
 
 use super::{OwnedCall, json_rpc};
 use crate::discovery::{Entrant, Pick, ServiceHandle};
+
+/// With the value `true`, this label marks a call whose result is the same if it runs twice, even after later calls.
+pub const SAFE_TO_RACE_LABEL: &str = "quorate.safe_to_race";
 
 /// An adapter's offer to hedge a request; see [`Attempts::offer_hedge`](super::Attempts::offer_hedge).
 #[derive(Clone, Copy, Debug)]
@@ -16,6 +19,13 @@ pub struct HedgeOffer {
     pub is_idempotent: bool,
     /// The adapter's own setting, which applies unless the policy sets `hedge`.
     pub by_default: bool,
+}
+
+/// Idempotence is not enough: the loser of a PUT can undo the next PUT, and the copy of a DELETE gets 404.
+fn is_safe_to_race(call: &OwnedCall, offer: HedgeOffer) -> bool {
+    let mark = call.labels.label(SAFE_TO_RACE_LABEL);
+    mark.is_some_and(|mark| mark.eq_ignore_ascii_case("true"))
+        || offer.is_idempotent && READ_METHODS.contains(&call.method.as_str())
 }
 
 /// The state of a request that may be hedged.
@@ -43,7 +53,7 @@ impl Race {
             }
             return None;
         };
-        if !rules.hedge().unwrap_or(offer.by_default) || !rules.may_run_twice(offer.is_idempotent) {
+        if !rules.hedge().unwrap_or(offer.by_default) || !is_safe_to_race(call, offer) {
             return None;
         }
         let names = [

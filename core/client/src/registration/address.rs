@@ -10,7 +10,7 @@ use crate::notice::notice;
 
 /// An address that names a port, but no particular host.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wildcard {
+pub(crate) struct Wildcard {
     port: u16,
     /// The unspecified address that was given, if any. It shows the listener's IP version.
     host: Option<IpAddr>,
@@ -30,7 +30,7 @@ impl Wildcard {
     }
 
     /// The address to publish, given the local address of the connection to a server.
-    pub(super) fn at(self, local: IpAddr) -> String {
+    fn at(self, local: IpAddr) -> String {
         let local = local.to_canonical();
         // `localhost` often connects over IPv6, on which few programs listen unless they say so.
         let host = if local.is_loopback() && !matches!(self.host, Some(IpAddr::V6(_))) {
@@ -40,10 +40,15 @@ impl Wildcard {
         };
         SocketAddr::new(host, self.port).to_string()
     }
+
+    /// Gives an instance that address.
+    pub(crate) fn move_to(self, local: IpAddr, instance: &mut Instance) {
+        replace(instance, self.at(local));
+    }
 }
 
 /// Changes the address, and the id if that is the address, alone or followed by `#` and a suffix.
-pub(super) fn replace(instance: &mut Instance, address: String) {
+fn replace(instance: &mut Instance, address: String) {
     if let Some(suffix) = instance.id.strip_prefix(&instance.address)
         && (suffix.is_empty() || suffix.starts_with('#'))
     {

@@ -77,8 +77,14 @@ impl Registered {
     }
 
     fn placeholder_id(&self) -> Option<String> {
-        let worker = WorkerId::of(self.id(), &self.address, "")?;
-        (!worker.is_placeholder()).then(|| format!("{}#{PLACEHOLDER}", self.address))
+        let name = self.standing.name();
+        let address = match name == self.name {
+            true => &self.address,
+            // Only an id that begins with the address moves with it.
+            false => name.1.split('#').next()?,
+        };
+        let worker = WorkerId::of(&name.1, address, "")?;
+        (!worker.is_placeholder()).then(|| format!("{address}#{PLACEHOLDER}"))
     }
 
     async fn call<T, A>(

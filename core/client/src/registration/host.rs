@@ -1,5 +1,6 @@
 //! The address of this host, for a client whose server is on loopback. That server knows how other hosts reach both.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, UdpSocket};
 use std::sync::Arc;
 
@@ -21,8 +22,11 @@ impl Client {
         if !route.is_loopback() {
             return Ok(route);
         }
-        let host = self.inner.host.get_or_try_init(|| Box::pin(self.locate()));
-        let host = *host.await?;
+        let mut known = self.inner.host.lock().await;
+        let host = match *known {
+            Some(host) if host.is_none_or(is_of_this_host) => host,
+            _ => *known.insert(Box::pin(self.locate()).await?),
+        };
         // The request may have gone to a server on another host.
         let mut route = self.inner.calls.sites().route().unwrap_or(route);
         if let Some(host) = host.filter(|_| route.is_loopback()) {
@@ -42,6 +46,11 @@ impl Client {
             .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
         let host = response.await?.host.parse::<IpAddr>().ok();
         // Through a tunnel, the server is on another host.
-        Ok(host.filter(|host| UdpSocket::bind((*host, 0)).is_ok()))
+        Ok(host.filter(|host| is_of_this_host(*host)))
     }
+}
+
+pub(super) fn is_of_this_host(address: IpAddr) -> bool {
+    let bound = UdpSocket::bind((address.to_canonical(), 0));
+    !bound.is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }

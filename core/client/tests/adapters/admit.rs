@@ -52,7 +52,9 @@ const GRPC: (&str, &str) = ("content-type", "application/grpc+proto");
 
 #[tokio::test(flavor = "multi_thread")]
 async fn caller_lists_use_the_certificate_instead_of_the_header() {
-    let mut web = Governed::start(r#""callers": {"allow": ["shop"], "mode": "enforce"}"#).await;
+    let mut web =
+        Governed::start(r#""callers": {"verified": false, "allow": ["shop"], "mode": "enforce"}"#)
+            .await;
     let layer = layer_of(&web, CallerSource::unverified_header());
     assert_eq!(send(&layer, &[SHOP]).await.status(), 200);
     assert_eq!(

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use http::{Method, Request, Response};
 use quorate::Instance;
+use quorate::adapters::CallContext;
 use quorate::adapters::HttpPolicy;
 use quorate::adapters::tower::Balance;
+use quorate::exchange::SAFE_TO_RACE_LABEL;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tonic_health::pb::HealthCheckRequest;
@@ -92,9 +94,11 @@ async fn the_first_good_response_wins_or_else_the_last() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_call_that_may_run_twice_is_hedged_and_only_on_request() {
+async fn only_a_read_is_hedged_and_only_on_request() {
     for (call, method) in [
         (r#"{"hedge": true}"#, Method::POST),
+        (r#"{"hedge": true}"#, Method::PUT),
+        (r#"{"hedge": true}"#, Method::DELETE),
         (r#"{"hedge": true, "attempts": 1}"#, Method::GET),
         (r#"{"attempts": 2}"#, Method::GET),
     ] {
@@ -137,10 +141,11 @@ async fn tonic_loses_no_call_to_a_hung_instance() {
     let web = Governed::start(r#""call": {"attempts": 2}"#).await;
     let providers = web.providers(Speaks::Grpc, &["1", "1"]).await;
     let channel = quorate::adapters::tonic::channel(&web.caller, "web").unwrap();
-    let mut client = HealthClient::new(channel.idempotent().hedged());
+    let mut client = HealthClient::new(channel.hedged());
     let mut call = async || {
         let service = "web".to_owned();
-        let response = soon(client.check(HealthCheckRequest { service })).await;
+        let context = CallContext::current().label(SAFE_TO_RACE_LABEL, "true");
+        let response = soon(context.scope(client.check(HealthCheckRequest { service }))).await;
         response.unwrap();
     };
     for _ in 0..4 * WARM {

@@ -292,6 +292,13 @@ impl Door for TestDoor {
         Ok(Response::new(v1::LocateResponse::default()))
     }
 
+    async fn find_absent(
+        &self,
+        _: Request<v1::FindAbsentRequest>,
+    ) -> Result<Response<v1::FindAbsentResponse>, Status> {
+        Ok(Response::new(v1::FindAbsentResponse::default()))
+    }
+
     async fn explain(
         &self,
         _: Request<v1::ExplainRequest>,

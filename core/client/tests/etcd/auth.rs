@@ -57,7 +57,7 @@ async fn survive(tls: bool) {
     let (etcd, client) = start(tls, &[&jwt]).await;
     let ttl = Duration::from_secs(3);
     let lock = client.lock("app/lock").ttl(ttl).acquire().await.unwrap();
-    let mut old = client.watch("app/k", WatchOptions::new()).unwrap();
+    let mut old = client.start_watch("app/k", WatchOptions::new()).unwrap();
     soon(old.started()).await.unwrap();
 
     // Each change makes every token one of an old revision: first for a call, then for a new watch.
@@ -69,7 +69,7 @@ async fn survive(tls: bool) {
             &format!("{ROOT} role grant-permission app read {}", change.len()),
         )
         .await;
-        let mut new = client.watch("app/k", WatchOptions::new()).unwrap();
+        let mut new = client.start_watch("app/k", WatchOptions::new()).unwrap();
         client.put("app/k", change).await.unwrap();
         for watch in [&mut old, &mut new] {
             let batch = soon(watch.next()).await.unwrap().unwrap();
@@ -92,8 +92,8 @@ async fn a_watch_resumes_although_its_token_is_no_longer_valid() {
         run(&etcd, &format!("{ROOT} user {line}")).await;
     }
     let options = WatchOptions::new().start_revision(revision);
-    let mut denied = client.watch("other", WatchOptions::new()).unwrap();
-    let mut allowed = client.watch("app/k", options).unwrap();
+    let mut denied = client.start_watch("other", WatchOptions::new()).unwrap();
+    let mut allowed = client.start_watch("app/k", options).unwrap();
     let batch = soon(allowed.next()).await.unwrap().unwrap();
     assert_eq!(batch.revision, revision);
     let error = soon(denied.next()).await.unwrap().unwrap_err();
@@ -117,7 +117,7 @@ async fn rejections_and_denials_have_their_codes() {
         (etcd.client(), "app/k", rejected, anonymous),
     ] {
         assert_eq!(client.put(key, "v").await.unwrap_err().code(), code);
-        let mut watch = client.watch(key, WatchOptions::new()).unwrap();
+        let mut watch = client.start_watch(key, WatchOptions::new()).unwrap();
         assert_eq!(
             soon(watch.next()).await.unwrap().unwrap_err().code(),
             watch_code
@@ -156,7 +156,7 @@ async fn a_write_behind_a_slow_watch_needs_no_right_on_other_keys() {
     // The write reads the revision only while the watch is unconfirmed, and that read does not always win the race.
     for _ in 0..10 {
         etcd.process.pause().unwrap();
-        let mut watch = client.watch("app/k", WatchOptions::new()).unwrap();
+        let mut watch = client.start_watch("app/k", WatchOptions::new()).unwrap();
         let resume = async {
             tokio::time::sleep(Duration::from_millis(100)).await;
             etcd.process.resume().unwrap();

@@ -27,7 +27,10 @@ fn at(seconds: u64) -> SystemTime {
 
 /// Waits until there are exactly `count` keys with the prefix.
 async fn until_keys(client: &Client, prefix: &str, count: u64) {
-    let mut watch = client.watch(prefix, WatchOptions::new().prefix()).unwrap();
+    let mut watch = client
+        .watch(prefix, WatchOptions::new().prefix())
+        .await
+        .unwrap();
     soon(watch.started()).await.unwrap();
     let keys = || client.range(RangeOptions::prefix(prefix).count_only());
     while keys().await.unwrap().count != count {

@@ -75,9 +75,10 @@ async fn a_watch_survives_a_killed_server_without_gap_or_duplicate() {
     let client = etcd.client();
     let mut watch = client
         .watch("k/", WatchOptions::new().prefix().previous())
+        .await
         .unwrap();
     soon(watch.started()).await.unwrap();
-    let mut other = client.watch("other", WatchOptions::new()).unwrap();
+    let mut other = client.watch("other", WatchOptions::new()).await.unwrap();
     for n in 0..5 {
         client.put("k/a", n.to_string()).await.unwrap();
     }
@@ -113,8 +114,8 @@ async fn a_watch_survives_a_killed_server_without_gap_or_duplicate() {
 async fn a_slow_reader_misses_nothing_and_holds_up_nobody() {
     let etcd = Etcd::start().await;
     let client = etcd.client();
-    let mut slow = client.watch("k", WatchOptions::new()).unwrap();
-    let mut quick = client.watch("k", WatchOptions::new()).unwrap();
+    let mut slow = client.watch("k", WatchOptions::new()).await.unwrap();
+    let mut quick = client.watch("k", WatchOptions::new()).await.unwrap();
     soon(slow.started()).await.unwrap();
     soon(quick.started()).await.unwrap();
     for n in 0..1500 {
@@ -142,6 +143,7 @@ async fn a_watch_of_compacted_history_says_so_and_ends() {
     client.compact(revision).await.unwrap();
     let mut watch = client
         .watch("k", WatchOptions::new().start_revision(2))
+        .await
         .unwrap();
     let error = soon(watch.next()).await.unwrap().unwrap_err();
     assert_eq!(error.code(), ErrorCode::OutOfRange, "{error}");
@@ -149,6 +151,7 @@ async fn a_watch_of_compacted_history_says_so_and_ends() {
     assert!(soon(watch.next()).await.is_none());
     let mut rest = client
         .watch("k", WatchOptions::new().start_revision(revision))
+        .await
         .unwrap();
     assert_eq!(
         soon(rest.next()).await.unwrap().unwrap().events[0].kv.value,
@@ -180,7 +183,7 @@ async fn a_lease_lives_while_held_and_takes_its_keys_with_it() {
     assert!(!lease.is_lost());
     assert!(client.get("k").await.unwrap().is_some());
 
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.watch("k", WatchOptions::new()).await.unwrap();
     soon(watch.started()).await.unwrap();
     let id = lease.id();
     drop(lease);
@@ -218,7 +221,7 @@ async fn closing_revokes_leases_and_ends_everything() {
     let lease = client.lease(Duration::from_secs(60)).await.unwrap();
     let attached = PutOptions::new().lease(lease.id());
     client.put_with("k", "v", attached).await.unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.watch("k", WatchOptions::new()).await.unwrap();
     soon(watch.started()).await.unwrap();
     soon(client.close()).await;
     soon(client.close()).await;

@@ -364,7 +364,7 @@ async fn a_lost_response_does_not_fail_an_ack() {
     // The claim's lease ends too, and the history is compacted, before the ack is repeated.
     let owner = client.get(first.key()).await.unwrap().unwrap();
     let from = WatchOptions::new().start_revision(owner.mod_revision + 1);
-    let mut watch = client.watch(first.key(), from).unwrap();
+    let mut watch = client.watch(first.key(), from).await.unwrap();
     let acked = async {
         let batch = watch.next().await.unwrap().unwrap();
         assert_eq!(batch.events[0].kind, EventKind::Delete);

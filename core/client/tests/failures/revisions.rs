@@ -53,7 +53,7 @@ async fn resume_on(cluster_id: u64, local: i64, committed: i64) -> Result<i64, q
     })
     .await;
     let client = builder(&[stub.address]).build().unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     Ok(soon(watch.next()).await.unwrap()?.revision)
 }
 
@@ -109,7 +109,7 @@ async fn a_watch_that_is_confirmed_late_sees_the_put_that_followed_it() {
         .request_timeout(Duration::from_secs(30))
         .build()
         .unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     client.put("k", "v").await.unwrap();
     let batch = soon(watch.next()).await.unwrap().unwrap();
     assert_eq!(batch.events[0].kv.mod_revision, 5);

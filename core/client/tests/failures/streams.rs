@@ -110,7 +110,7 @@ async fn a_watch_goes_on_where_it_was_whatever_breaks() {
     })
     .await;
     let client = builder(&[stub.address]).build().unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     assert_eq!(soon(watch.started()).await.unwrap(), 5);
     let mut seen = Vec::new();
     while seen.last() != Some(&9) {
@@ -126,7 +126,7 @@ async fn a_watch_goes_on_where_it_was_whatever_breaks() {
 async fn a_refused_watch_ends_with_the_reason() {
     let stub = Stub::start(Scripts::default()).await;
     let client = builder(&[stub.address]).build().unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     let error = soon(watch.next()).await.unwrap().unwrap_err();
     assert_eq!(error.code(), ErrorCode::Unimplemented, "{error}");
     assert!(soon(watch.next()).await.is_none());
@@ -146,7 +146,7 @@ async fn a_refused_watch_ends_with_the_reason() {
     })
     .await;
     let client = builder(&[stub.address]).build().unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     let error = soon(watch.started()).await.unwrap_err();
     assert_eq!(error.code(), ErrorCode::PermissionDenied, "{error}");
 }
@@ -169,13 +169,13 @@ async fn the_stream_closes_with_the_last_watch_and_the_last_handle() {
     .await;
     let client = builder(&[stub.address]).build().unwrap();
     for _ in 0..3 {
-        let mut one = client.watch("k", WatchOptions::new()).unwrap();
+        let mut one = client.start_watch("k", WatchOptions::new()).unwrap();
         soon(one.started()).await.unwrap();
         assert_eq!(open.available_permits(), 0);
         drop(one);
         drop(soon(open.acquire()).await.unwrap());
     }
-    let mut last = client.watch("k", WatchOptions::new()).unwrap();
+    let mut last = client.start_watch("k", WatchOptions::new()).unwrap();
     soon(last.started()).await.unwrap();
     drop(client);
     assert!(

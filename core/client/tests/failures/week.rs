@@ -98,7 +98,7 @@ async fn guards_last_through_idle_times_and_can_be_taken_again_after_outages() {
         .request_timeout(TTL)
         .build()
         .unwrap();
-    let mut watch = client.watch("k", WatchOptions::new()).unwrap();
+    let mut watch = client.start_watch("k", WatchOptions::new()).unwrap();
     let end = Instant::now() + Duration::from_secs(hours * 3600);
     let mut idle = Duration::from_secs(1200);
     while Instant::now() < end {

@@ -163,7 +163,7 @@ fn call() -> Vec<Field> {
         field("try_timeout", duration(), "For one attempt"),
         field("attempts", Scalar::Count(1, max_attempts), "Including the first"),
         field("retry_on", list(outcomes, 0, 4), "The outcomes that are retried"),
-        field("hedge", Scalar::Boolean, "Also send a late idempotent call to another instance. Default: the adapter's setting"),
+        field("hedge", Scalar::Boolean, "Also send a late read, or a call that the program marks as safe to race, to another instance. Default: the adapter's setting"),
     ]
 }
 
@@ -207,7 +207,7 @@ fn callers() -> Vec<Field> {
     vec![
         field("allow", list(Scalar::Caller, 0, MAX_VALUES), "If given, all other callers are denied"),
         field("deny", list(Scalar::Caller, 0, MAX_VALUES), "Takes precedence over `allow`"),
-        field("verified", Scalar::Boolean, "Deny callers that no verified client certificate names. Default: false"),
+        field("verified", Scalar::Boolean, "true denies callers that no verified client certificate names; false trusts their header. A new allow or deny list needs it"),
         field("mode", choice(&["enforce", "audit"]), "`audit` only counts the calls to deny. Default: `enforce`"),
     ]
 }

@@ -145,6 +145,14 @@ impl Effective {
         Ok(Self { value, policy })
     }
 
+    /// Whether it has caller lists that exclude somebody, and no `callers.verified`.
+    #[must_use]
+    pub fn trusts_callers_unasked(&self) -> bool {
+        let callers = &self.policy.callers;
+        let excludes_somebody = !callers.deny.is_empty() || !callers.permits(None);
+        excludes_somebody && self.value["callers"].get("verified").is_none()
+    }
+
     /// The typed form.
     #[must_use]
     pub fn policy(&self) -> &Policy {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use quorate_policy::Scope;
+use quorate_policy::{Effective, Scope};
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, PolicyChangeKind as Kind, PolicyRevision};
 use quorate_store::Catalog;
@@ -25,6 +25,8 @@ pub struct Edit {
     pub source: Option<Source>,
     /// For the history.
     pub action: String,
+    /// Whether the source is new text, and not an earlier revision. Only that must follow the rules for new documents.
+    pub is_authored: bool,
     /// The splits that a rollback puts in force again.
     pub splits: BTreeMap<ServiceKey, v1::RolloutSplit>,
 }
@@ -253,9 +255,28 @@ fn validate(
         }
     }
     let mut problems = Vec::new();
+    let (before, is_authored) = (
+        Draft::new(&after.catalog),
+        edits.iter().any(|edit| edit.is_authored),
+    );
     for scope in &scopes {
         match after.merged(scope) {
             Ok(merged) => {
+                let is_silent = |policy: &Option<Effective>| {
+                    policy
+                        .as_ref()
+                        .is_some_and(Effective::trusts_callers_unasked)
+                };
+                if is_authored
+                    && is_silent(&merged)
+                    && !before.merged(scope).is_ok_and(|old| is_silent(&old))
+                {
+                    problems.push(format!(
+                        "the policy {scope} has a caller list, but does not say who names a caller; add \
+                         'verified: true' to callers to require a client certificate, or 'verified: false' to \
+                         trust the header quorate-caller, which anyone can send"
+                    ));
+                }
                 let is_stale = |record: &PolicyRevision| {
                     let fits = |split| quorate_rollout::overlay(merged.as_ref()?, split);
                     record

@@ -31,6 +31,7 @@ pub fn rollback(catalog: &Catalog, scope: &Scope, revision: u64) -> Result<Edit,
     Ok(Edit {
         scope: scope.clone(),
         action: format!("roll back to revision {}", target.revision),
+        is_authored: false,
         splits: splits(&target),
         source: document.transpose()?.map(|document| Source {
             text: target.text,

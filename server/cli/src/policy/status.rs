@@ -158,8 +158,12 @@ pub(super) fn conclude(connection: &Connection, found: &Statuses, waiting: &Wait
         let laggards =
             (status.laggards.iter()).map(|one| row(one, laggard_state(one, service, status)));
         let partial = status.partial.iter().filter_map(|one| {
-            let state = format!("cannot obey {}", one.ignored.join(", "));
-            Some(row(one.client.as_ref()?, state))
+            let client = one.client.as_ref()?;
+            let state = match one.ignored.is_empty() {
+                true => client.error.clone(),
+                false => format!("cannot obey {}", one.ignored.join(", ")),
+            };
+            Some(row(client, state))
         });
         let rows: Vec<_> = laggards.chain(partial).collect();
         if !rows.is_empty() {

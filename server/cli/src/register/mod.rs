@@ -225,8 +225,12 @@ async fn maintain(
 pub(super) async fn report_eviction(registered: &Registered) -> Infallible {
     let reason = registered.eviction().await;
     let (id, service) = (registered.id(), registered.service().name());
+    let outlook = match registered.is_active() {
+        true => "; it is registered again when the other program has gone",
+        false => "",
+    };
     warn(format!(
-        "{id} is no longer registered in {service}: {reason}"
+        "{id} is no longer registered in {service}: {reason}{outlook}"
     ));
     pending().await
 }

@@ -6,6 +6,7 @@ pub(crate) const METHODS: Methods = Methods {
     rpcs: &[
         "quorate.v1.Calls/Exchange",
         "quorate.v1.Registry/Locate",
+        "quorate.v1.Registry/FindAbsent",
         "quorate.v1.Registry/Session",
         "quorate.v1.Registry/Register",
         "quorate.v1.Registry/Deregister",

@@ -52,6 +52,11 @@ impl Reporter<'_> {
         self.0.roles(&self.0.lock_held(), service).provides
     }
 
+    /// Says which right the client's reports on a service lack, if any. The client and the policy's status show it.
+    pub fn set_lack(&self, service: &ServiceKey, is_provider: bool, lack: Option<String>) {
+        (self.0.plane.audiences).set_lack(service, &self.0.connection, is_provider, lack);
+    }
+
     /// The session's user; `None` while authentication is off.
     #[must_use]
     pub fn user(&self) -> Option<&str> {

@@ -119,7 +119,7 @@ async fn wait(
         let options = WatchOptions::new()
             .prefix()
             .start_revision(list.revision + 1);
-        let mut changes = client.watch(prefix.clone(), options).map_err(told)?;
+        let mut changes = client.start_watch(prefix.clone(), options).map_err(told)?;
         if let Some(Err(error)) = changes.next().await
             // What happened meanwhile may be history already: the list has it.
             && changes.compacted().is_none()

@@ -56,6 +56,7 @@ impl Service {
                     .pop(),
                 scope: scope.clone(),
                 action: String::new(),
+                is_authored: false,
                 splits: Default::default(),
             };
             let options = v1::PolicyChangeOptions {

@@ -49,6 +49,7 @@ impl Service {
             scope: source.document.scope().clone(),
             source: Some(source),
             action: "apply".to_owned(),
+            is_authored: true,
             splits: Default::default(),
         };
         let edits: Vec<Edit> = sources.into_iter().map(edit).collect();
@@ -69,6 +70,7 @@ impl Service {
             scope: policies::scope_of(request.service.as_ref()).map_err(from_error)?,
             source: None,
             action: "delete".to_owned(),
+            is_authored: false,
             splits: Default::default(),
         };
         let scopes = vec![edit.scope.clone()];

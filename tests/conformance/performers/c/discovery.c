@@ -44,6 +44,7 @@ static void open_client(struct command *command) {
   options.caller = get_text(command, "caller");
   options.zone = get_text(command, "zone");
   options.ignore_policies = get_bool(command, false, "ignore_policies");
+  options.admit_without_policy = get_bool(command, false, "admit_without_policy");
   options.request_timeout_ms = get_number(command, options.request_timeout_ms, INT64_MIN, INT64_MAX,
                                           "request_timeout_ms");
   options.connect_timeout_ms = get_number(command, options.connect_timeout_ms, INT64_MIN, INT64_MAX,

@@ -80,5 +80,6 @@ func clientOptions(a arguments) *quorate.Options {
 		Caller:            a.text("caller"),
 		Zone:              a.text("zone"),
 		IgnorePolicies:    a.flag("ignore_policies"),
+		AdmitWithoutPolicy: a.flag("admit_without_policy"),
 	}
 }

@@ -49,6 +49,7 @@ export async function open(args) {
     caller: args.text('caller'),
     zone: args.text('zone'),
     ignorePolicies: args.flag('ignore_policies'),
+    admitWithoutPolicy: args.flag('admit_without_policy'),
     staticInstances: Object.keys(staticInstances).length > 0 ? staticInstances : undefined,
   });
   args.end();
@@ -329,7 +330,7 @@ export async function watch(args) {
     previous: args.flag('previous'),
   });
   args.end();
-  things.set(name, client.watch(key, options));
+  things.set(name, await client.watch(key, options));
   return nothing;
 }
 

@@ -88,6 +88,7 @@ class Operations:
             caller=arguments.text("caller"),
             zone=arguments.text("zone"),
             ignore_policies=arguments.flag("ignore_policies"),
+            admit_without_policy=arguments.flag("admit_without_policy"),
             static_instances=static or None,
             balancer=_settings(arguments.chosen("balancer.")) or None,
         )
@@ -345,7 +346,7 @@ class Operations:
             previous=arguments.flag("previous"),
         )
         arguments.end()
-        self._things[name] = self._reader(client.watch(key, **options))
+        self._things[name] = self._reader(await done(client.watch(key, **options)))
         return Fields()
 
     async def observe(self, arguments: Arguments) -> Fields:

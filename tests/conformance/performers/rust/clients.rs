@@ -36,6 +36,7 @@ pub(crate) fn open(arguments: &mut Arguments) -> Done {
         builder = builder.client_name(client_name);
     }
     builder = builder.ignore_policies(arguments.flag("ignore_policies")?);
+    builder = builder.admit_without_policy(arguments.flag("admit_without_policy")?);
     let setters: [(&str, Setter); 12] = [
         ("caller", Builder::caller),
         ("zone", Builder::zone),

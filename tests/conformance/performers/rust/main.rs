@@ -105,7 +105,7 @@ async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
         "admit_many" => policies::admit_many(arguments).await,
         "release" => policies::release(arguments),
         "watch_service" => watches::watch_service(arguments),
-        "watch" => watches::watch(arguments),
+        "watch" => watches::watch(arguments).await,
         "observe" => watches::observe(arguments),
         "next" => watches::next(arguments).await,
         "close_watch" => watches::close_watch(arguments),

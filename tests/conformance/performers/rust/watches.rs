@@ -67,7 +67,7 @@ fn service_event(event: ServiceEvent) -> Fields {
     }
 }
 
-pub(crate) fn watch(arguments: &mut Arguments) -> Done {
+pub(crate) async fn watch(arguments: &mut Arguments) -> Done {
     let client = NAMES.client(arguments)?;
     let name = arguments.needed("as", Arguments::text)?;
     let key = arguments.needed("key", Arguments::bytes)?;
@@ -82,7 +82,7 @@ pub(crate) fn watch(arguments: &mut Arguments) -> Done {
         options = options.previous();
     }
     arguments.end()?;
-    let batches = client.watch(key, options)?;
+    let batches = client.watch(key, options).await?;
     let items = batches.map(|batch| batch.map(|batch| watch_batch(&batch)));
     named(name, items.boxed());
     Ok(Fields::new())

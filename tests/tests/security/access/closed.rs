@@ -120,7 +120,7 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     let open = message!(v1::SessionCommand { body: Command::Open(message!(v1::SessionOpen { client_id: "c" })) });
     rule!(User, "quorate.v1.Registry", "Session", v1::SessionRequest { commands: [open] });
     rule!(Right, "quorate.v1.Registry", "Register", v1::RegisterRequest { service: service("web"), instance: instance("127.0.0.1:1") });
-    rule!(Right, "quorate.v1.Registry", "Deregister Heartbeat", v1::DeregisterRequest { service: service("web"), id: "i" });
+    rule!(Right, "quorate.v1.Registry", "Deregister Heartbeat FindAbsent", v1::DeregisterRequest { service: service("web"), id: "i" });
     rule!(Right, "quorate.v1.Registry", "Discover WatchService", v1::DiscoverRequest { service: service("web") });
     rule!(Right, "quorate.v1.Registry", "ListServices");
     rule!(Right, "quorate.v1.Registry", "Explain", v1::ExplainRequest { id: "i" });

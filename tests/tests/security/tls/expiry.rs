@@ -45,7 +45,7 @@ async fn streams_outlast_a_late_renewal_and_end_with_the_cause_if_none_comes() -
     let mut leaders = client.election("election").observe();
     leaders.next().await.context("no leader")??;
     let observer = tokio::spawn(async move { leaders.next().await });
-    let mut watch = client.watch("key", WatchOptions::new())?;
+    let mut watch = client.watch("key", WatchOptions::new()).await?;
     watch.started().await?;
     eventually(async || {
         let queue = other

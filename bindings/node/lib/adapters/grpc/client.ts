@@ -19,7 +19,7 @@ type MessageContext = Parameters<Call['sendMessageWithContext']>[0];
 export interface GrpcOptions extends AdapterOptions {
   /** Whether calls may run twice, for all methods or by path; `false` by default. */
   idempotent?: boolean | ((path: string) => boolean) | undefined;
-  /** Also send a late idempotent call to another instance, unless the policy sets `hedge`. Off by default. */
+  /** Also send a late call with the label `quorate.safe_to_race` to another instance, unless the policy sets `hedge`. Off by default. */
   hedge?: boolean | undefined;
 }
 

@@ -100,7 +100,8 @@ impl ServiceChannel {
         self
     }
 
-    /// Also sends a late [`idempotent`](Self::idempotent) call to another instance, unless the service's policy sets `hedge`.
+    /// Also sends a late call to another instance if it has the label
+    /// [`SAFE_TO_RACE_LABEL`](crate::exchange::SAFE_TO_RACE_LABEL), unless the service's policy sets `hedge`.
     #[must_use]
     pub fn hedged(mut self) -> Self {
         self.hedge = true;
@@ -129,8 +130,9 @@ impl ServiceChannel {
         let (sending, pick) = begun.map_err(|error| Status::unavailable(error.to_string()))?;
         let rules = sending.attempts.rules();
         let end = (sending.attempts.remaining()).and_then(|left| Instant::now().checked_add(left));
-        let body = Replayed::new(body, self.idempotent || rules.retry_on().is_some());
         let delay = sending.attempts.hedge_delay();
+        let may_repeat = self.idempotent || rules.retry_on().is_some() || delay.is_some();
+        let body = Replayed::new(body, may_repeat);
         let call = Shared {
             sending: Mutex::new(sending),
             head,

@@ -25,7 +25,10 @@ impl Shared {
             return Ok(provider);
         }
         self.make_room(&mut core);
-        let provider = Arc::new(Provider::new(key.clone()));
+        let provider = Arc::new(Provider::new(
+            key.clone(),
+            self.options.admits_without_policy,
+        ));
         if self.options.obeys_policies {
             core.engine.watch_policy(super::now(), &key);
             if self.starts_loading_policy(&mut core, &key) {
@@ -56,7 +59,7 @@ impl Shared {
     }
 
     pub(super) fn starts_loading_policy(&self, core: &mut Core, service: &ServiceKey) -> bool {
-        self.options.loads
+        self.disk.is_some()
             && self.options.obeys_policies
             && core.engine.policies.start_loading(service)
     }

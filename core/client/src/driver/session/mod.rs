@@ -4,7 +4,8 @@
 //! Callers lock the engine for the moment it takes to tell it what they want, then wake the task;
 //! answers come back through one-shot channels. No lock is held while anything waits.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::provider::Provider;
 use self::task::Task;
-use super::disk::{Disk, DiskCounts};
+use super::disk::Disk;
 use super::now;
 use super::servers::Servers;
 use super::sites::Sites;
@@ -32,7 +33,7 @@ use crate::engine::session::{Output, Settings, Ticket};
 use crate::engine::view::CacheState;
 use crate::identity::Identity;
 use crate::metrics::Metrics;
-use crate::registration::Standing;
+use crate::registration::{Standing, Wildcard};
 
 mod governing;
 mod link;
@@ -61,9 +62,8 @@ pub(crate) struct DiscoveryOptions {
     /// Instances to fall back on, by service.
     pub(crate) configured: HashMap<ServiceKey, Vec<Instance>>,
     pub(crate) balancer: BalancerConfig,
-    /// Whether there is a cache on disk to be asked first.
-    pub(crate) loads: bool,
     pub(crate) obeys_policies: bool,
+    pub(crate) admits_without_policy: bool,
 }
 
 /// Which of a service's cache files are to be read.
@@ -94,7 +94,7 @@ pub(crate) struct Shared {
     pub(crate) made_calls: Mutex<ConfigCalls>,
     pub(crate) clock: Arc<Clock>,
     options: DiscoveryOptions,
-    disk_counts: Arc<DiskCounts>,
+    pub(crate) disk: Option<Arc<Disk>>,
 }
 
 /// What is behind the lock.
@@ -104,6 +104,10 @@ pub(crate) struct Core {
     standings: HashMap<Owner, Weak<Standing>>,
     /// The registrations that end with a leadership.
     leader_bound: HashMap<Owner, Arc<Standing>>,
+    /// The registrations whose id another program has taken.
+    displaced: HashSet<Owner>,
+    /// The registrations that are published at an address of this host, which they did not name.
+    located: HashMap<Owner, (Wildcard, IpAddr)>,
     /// For the task.
     pub(crate) outputs: Vec<(Site, Output)>,
     pub(crate) loads: Vec<Load>,
@@ -143,14 +147,9 @@ impl SessionDriver {
         let discovery = DiscoveryOptions {
             configured,
             balancer: options.balancer.clone(),
-            loads: options.cache_dir.is_some(),
             obeys_policies: !options.ignore_policies,
+            admits_without_policy: options.admit_without_policy,
         };
-        let counts = Arc::new(DiskCounts::default());
-        let disk = options
-            .cache_dir
-            .clone()
-            .map(|directory| Disk::new(directory, Arc::clone(&counts)));
         let mut engine = Sessions::new(
             settings(sites.primary()),
             sites.backup().map(settings),
@@ -158,11 +157,16 @@ impl SessionDriver {
         );
         engine.identify(&options.identity.to_wire());
         let identity = options.identity.clone();
-        let driver = Self::new(engine, discovery, identity, counts, random.fork());
+        let driver = Self::new(
+            engine,
+            discovery,
+            identity,
+            Disk::of(options),
+            random.fork(),
+        );
         let task = Task::new(
             Arc::clone(&driver.shared),
             sites,
-            disk,
             closing,
             options.request_timeout,
             random,
@@ -170,15 +174,11 @@ impl SessionDriver {
         Ok((driver, task))
     }
 
-    pub(crate) fn disk_counts(&self) -> Arc<DiskCounts> {
-        Arc::clone(&self.shared.disk_counts)
-    }
-
     fn new(
         engine: Sessions,
         options: DiscoveryOptions,
         identity: Identity,
-        disk_counts: Arc<DiskCounts>,
+        disk: Option<Arc<Disk>>,
         random: fastrand::Rng,
     ) -> Self {
         Self {
@@ -188,6 +188,8 @@ impl SessionDriver {
                     answers: HashMap::new(),
                     standings: HashMap::new(),
                     leader_bound: HashMap::new(),
+                    displaced: HashSet::new(),
+                    located: HashMap::new(),
                     outputs: Vec::new(),
                     loads: Vec::new(),
 
@@ -205,7 +207,7 @@ impl SessionDriver {
                 made_calls: Mutex::default(),
                 clock: Arc::new(Clock::new()),
                 options,
-                disk_counts,
+                disk,
             }),
         }
     }
@@ -233,8 +235,9 @@ impl SessionDriver {
         self.shared.index.store(Arc::new(index));
         let options = &self.shared.options;
         let configured = options.configured.get(&key).cloned().unwrap_or_default();
-        core.engine.follow(now(), &key, configured, options.loads);
-        if options.loads {
+        let loads = self.shared.disk.is_some();
+        core.engine.follow(now(), &key, configured, loads);
+        if loads {
             let policy = self.shared.starts_loading_policy(&mut core, &key);
             core.loads.push(Load {
                 service: key,
@@ -289,7 +292,9 @@ impl SessionDriver {
             } += 1;
         }
         drop(core);
-        let disk = &self.shared.disk_counts;
+        let Some(disk) = self.shared.disk.as_ref().map(|disk| &disk.counts) else {
+            return;
+        };
         metrics.cache_files_bad = disk.bad.load(Ordering::Relaxed);
         metrics.cache_files_written = disk.written.load(Ordering::Relaxed);
         metrics.cache_files_failed = disk.failed.load(Ordering::Relaxed);
@@ -393,6 +398,12 @@ impl Core {
                 }
                 Output::Notice(Notice::Evicted(owner, reason)) => {
                     self.with_standing(owner, |standing| standing.set_evicted(reason));
+                    self.displaced.remove(&owner);
+                    self.located.remove(&owner);
+                }
+                Output::Notice(Notice::Displaced(owner)) => {
+                    self.with_standing(owner, Standing::set_displaced);
+                    self.displaced.insert(owner);
                 }
                 Output::Closed => {
                     self.closed = true;
@@ -426,9 +437,18 @@ pub(crate) fn patience(closing: Duration) -> Duration {
 impl Standing {
     fn set_revision(&self, revision: u64) {
         self.revision.store(revision, Ordering::Relaxed);
+        if !self.has_ended.load(Ordering::Relaxed) {
+            (self.evicted).send_if_modified(|reason| reason.take().is_some());
+        }
+    }
+
+    fn set_displaced(&self) {
+        self.evicted.send_replace(Some(RemovalReason::Replaced));
     }
 
     fn set_evicted(&self, reason: RemovalReason) {
+        self.has_ended.store(true, Ordering::Relaxed);
+        self.checking.lock().take();
         self.evicted.send_replace(Some(reason));
     }
 }

@@ -1,5 +1,6 @@
 //! One service's policy as `admit` and `Client::policy` read it, without a lock.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,10 +31,11 @@ pub(crate) struct Provider {
     changed: Notify,
     /// Whether `admit` has been called. Until then the process takes no share of a fleet limit.
     is_admitting: AtomicBool,
+    admits_without_policy: bool,
 }
 
 impl Provider {
-    pub(super) fn new(key: ServiceKey) -> Self {
+    pub(super) fn new(key: ServiceKey, admits_without_policy: bool) -> Self {
         Self {
             key,
             admitter: Admitter::default(),
@@ -42,6 +44,7 @@ impl Provider {
             state: ArcSwap::default(),
             changed: Notify::new(),
             is_admitting: AtomicBool::new(false),
+            admits_without_policy,
         }
     }
 
@@ -55,13 +58,19 @@ impl Provider {
             self.admitter
                 .set_policy(policy.unwrap_or(&Policy::default()));
         }
+        let unavailable = |cause: &dyn Display| {
+            let message = format!("cannot get the policy of service {}: {cause}", self.key);
+            Some(Err(Error::new(ErrorCode::Unavailable, message)))
+        };
         let readiness = match readiness {
             Readiness::Pending => None,
             Readiness::Ready => Some(Ok(())),
-            Readiness::Withheld(cause) => {
-                let message = format!("cannot get the policy of service {}: {cause}", self.key);
-                Some(Err(Error::new(ErrorCode::Unavailable, message)))
-            }
+            Readiness::Unknown if self.admits_without_policy => Some(Ok(())),
+            Readiness::Unknown => unavailable(
+                &"no server is reachable, and the disk cache lacks it; to admit all calls meanwhile, \
+                  set QUORATE_ADMIT_WITHOUT_POLICY=true",
+            ),
+            Readiness::Withheld(cause) => unavailable(&cause),
         };
         self.publish(readiness, revision.cloned());
         has_changed

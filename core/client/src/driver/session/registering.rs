@@ -1,6 +1,9 @@
 //! The callers that register, update and deregister instances, and how they wait for a server.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use quorate_types::{Error, Instance, ServiceKey};
@@ -10,7 +13,7 @@ use super::{Core, SessionDriver, closed, now};
 use crate::engine::session::Ticket;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
 use crate::holding::Hold;
-use crate::registration::Standing;
+use crate::registration::{Standing, Wildcard};
 
 impl SessionDriver {
     /// Registers an instance and waits until a server has it. If this future is dropped, nothing
@@ -20,6 +23,7 @@ impl SessionDriver {
         service: ServiceKey,
         instance: Instance,
         hold: Option<Arc<Hold>>,
+        located: Option<(Wildcard, IpAddr)>,
     ) -> Result<(Arc<Standing>, u64), Error> {
         let name = Name::new((service, instance.id.clone()));
         let (standing, waiting) = {
@@ -31,6 +35,7 @@ impl SessionDriver {
             if standing.hold.is_some() {
                 core.leader_bound.insert(owner, Arc::clone(&standing));
             }
+            core.located.extend(located.map(|located| (owner, located)));
             core.standings.insert(owner, Arc::downgrade(&standing));
             self.shared.identify(&mut core, &name.0, &instance);
             let now = now();
@@ -42,7 +47,7 @@ impl SessionDriver {
                 driver: self.clone(),
                 ticket,
                 answer: Some(answer),
-                withdraw: Some((name, owner)),
+                withdraw: Some(Arc::clone(&standing)),
             };
             (standing, waiting)
         };
@@ -52,7 +57,7 @@ impl SessionDriver {
             self.shared.core.lock().forget(standing.owner);
         }
         let revision = answer?;
-        standing.set_revision(revision);
+        standing.revision.store(revision, Ordering::Relaxed);
         Ok((standing, revision))
     }
 
@@ -64,8 +69,9 @@ impl SessionDriver {
     ) -> Result<u64, Error> {
         self.ask(|core, now, ticket| {
             core.withdraw_former_leaders(now);
-            core.engine.change(now, &standing.name, ticket, |primary| {
-                primary.update(now, &standing.name, standing.owner, update, ticket);
+            let name = standing.name();
+            core.engine.change(now, &name, ticket, |primary| {
+                primary.update(now, &name, standing.owner, update, ticket);
             });
         })?
         .wait()
@@ -74,11 +80,12 @@ impl SessionDriver {
 
     /// Ends a registration and waits until a server knows.
     pub(crate) async fn deregister(&self, standing: &Standing) -> Result<(), Error> {
-        self.note_former(&standing.name);
+        self.note_former(&standing.name());
         self.ask(|core, now, ticket| {
             core.forget(standing.owner);
-            core.engine.change(now, &standing.name, ticket, |primary| {
-                primary.deregister(now, &standing.name, standing.owner, Some(ticket));
+            let name = standing.name();
+            core.engine.change(now, &name, ticket, |primary| {
+                primary.deregister(now, &name, standing.owner, Some(ticket));
             });
         })?
         .wait()
@@ -91,7 +98,7 @@ impl SessionDriver {
         let core = self.shared.core.lock();
         core.engine
             .primary
-            .instance(&standing.name, standing.owner)
+            .instance(&standing.name(), standing.owner)
             .cloned()
     }
 
@@ -105,13 +112,64 @@ impl SessionDriver {
     }
 
     /// Records the result of a registration's health check, and wakes the session's task.
-    pub(crate) fn set_health(&self, name: &Name, owner: Owner, healthy: bool) {
-        self.shared
-            .core
-            .lock()
-            .engine
-            .primary
-            .set_health(name, owner, healthy);
+    pub(crate) fn set_health(&self, standing: &Standing, healthy: bool) {
+        let mut core = self.shared.core.lock();
+        (core.engine.primary).set_health(&standing.name(), standing.owner, healthy);
+        self.shared.wake.notify_one();
+    }
+
+    /// The ids that other programs have taken, by service.
+    pub(crate) fn displaced(&self) -> BTreeMap<ServiceKey, BTreeMap<String, Owner>> {
+        let core = self.shared.core.lock();
+        let mut services = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for standing in core
+            .displaced
+            .iter()
+            .filter_map(|owner| core.standing(*owner))
+        {
+            let (service, id) = Arc::unwrap_or_clone(standing.name());
+            services
+                .entry(service)
+                .or_default()
+                .insert(id, standing.owner);
+        }
+        services
+    }
+
+    /// Registers a displaced instance again, without waiting.
+    pub(crate) fn reclaim(&self, owner: Owner) {
+        let mut core = self.shared.core.lock();
+        core.displaced.remove(&owner);
+        if let Some(standing) = core.standing(owner) {
+            core.engine.primary.reclaim(&standing.name(), owner);
+        }
+        self.shared.wake.notify_one();
+    }
+
+    /// The addresses of this host that were published in the place of a wildcard.
+    pub(crate) fn published_hosts(&self) -> BTreeSet<IpAddr> {
+        let core = self.shared.core.lock();
+        core.located.values().map(|(_, host)| *host).collect()
+    }
+
+    /// Publishes the registrations that are at `lost` at `host` instead, without waiting.
+    pub(crate) fn relocate(&self, lost: IpAddr, host: IpAddr) {
+        let mut core = self.shared.core.lock();
+        let moved = Vec::from_iter(core.located.extract_if(|_, (_, at)| *at == lost));
+        for (owner, (wildcard, _)) in moved {
+            let Some(standing) = core.standing(owner) else {
+                continue;
+            };
+            let (primary, name) = (&mut core.engine.primary, standing.name());
+            if let Some(mut instance) = primary.instance(&name, owner).cloned() {
+                wildcard.move_to(host, &mut instance);
+                standing
+                    .name
+                    .store(primary.relocate(&name, owner, instance));
+                core.located.insert(owner, (wildcard, host));
+            }
+        }
+        core.settle();
         self.shared.wake.notify_one();
     }
 
@@ -121,9 +179,10 @@ impl SessionDriver {
     }
 
     /// Ends a registration without waiting.
-    pub(crate) fn deregister_in_background(&self, name: &Name, owner: Owner) {
-        self.note_former(name);
+    pub(crate) fn deregister_in_background(&self, standing: &Standing) {
         let mut core = self.shared.core.lock();
+        let (name, owner) = (&standing.name(), standing.owner);
+        self.note_former(name);
         core.forget(owner);
         if !core.closed {
             core.engine.primary.deregister(now(), name, owner, None);
@@ -159,12 +218,13 @@ impl Core {
     /// Deregisters the instances whose leadership has ended, and stops their health checks.
     pub(super) fn withdraw_former_leaders(&mut self, now: Instant) {
         let bound = &mut self.leader_bound;
-        for (owner, standing) in bound.extract_if(|_, one| one.has_outlived_leadership()) {
-            self.standings.remove(&owner);
+        let ended = bound.extract_if(|_, standing| standing.has_outlived_leadership());
+        for (owner, standing) in Vec::from_iter(ended) {
+            self.forget(owner);
             standing.checking.lock().take();
             if !self.closed {
                 let primary = &mut self.engine.primary;
-                primary.deregister(now, &standing.name, owner, None);
+                primary.deregister(now, &standing.name(), owner, None);
             }
         }
     }
@@ -172,6 +232,12 @@ impl Core {
     fn forget(&mut self, owner: Owner) {
         self.standings.remove(&owner);
         self.leader_bound.remove(&owner);
+        self.displaced.remove(&owner);
+        self.located.remove(&owner);
+    }
+
+    fn standing(&self, owner: Owner) -> Option<Arc<Standing>> {
+        self.standings.get(&owner)?.upgrade()
     }
 }
 
@@ -182,7 +248,7 @@ struct Waiting {
     answer: Option<oneshot::Receiver<Result<u64, Error>>>,
     /// The registration to remove if the wait is cancelled, since the caller then has no handle to
     /// end it.
-    withdraw: Option<(Name, Owner)>,
+    withdraw: Option<Arc<Standing>>,
 }
 
 impl Waiting {
@@ -211,7 +277,7 @@ impl Drop for Waiting {
             }
         }
         match &self.withdraw {
-            Some((name, owner)) => self.driver.deregister_in_background(name, *owner),
+            Some(standing) => self.driver.deregister_in_background(standing),
             None => self.driver.shared.wake.notify_one(),
         }
     }

@@ -15,7 +15,7 @@ use super::reporter::Reporter;
 use super::site::SiteStream;
 use super::{Core, Load, Shared, patience};
 use crate::discovery::service::{Confirmed, Published, Service};
-use crate::driver::disk::{Disk, Kept};
+use crate::driver::disk::Kept;
 use crate::driver::now;
 use crate::driver::sites::Sites;
 use crate::engine::promotion::Site;
@@ -37,7 +37,6 @@ struct Loaded {
 /// The task's own things.
 pub(crate) struct Task {
     shared: Arc<Shared>,
-    disk: Option<Disk>,
     closing: CancellationToken,
     /// How long closing may take.
     close_within: Duration,
@@ -62,7 +61,6 @@ impl Task {
     pub(crate) fn new(
         shared: Arc<Shared>,
         sites: &Sites,
-        disk: Option<Disk>,
         closing: CancellationToken,
         close_within: Duration,
         mut random: fastrand::Rng,
@@ -70,7 +68,6 @@ impl Task {
         let mut stream = |site| SiteStream::new(site, sites.get(site).clone(), random.fork());
         Self {
             shared,
-            disk,
             closing,
             close_within,
             primary: stream(Site::Primary),
@@ -92,9 +89,6 @@ impl Task {
         let mut tick = interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let closing = self.closing.clone();
-        if let Some(disk) = self.disk.clone() {
-            self.saving.spawn_blocking(move || disk.sweep());
-        }
         let mut told_to_close = false;
         loop {
             let timer = self.act();
@@ -242,15 +236,16 @@ impl Task {
         let before = service.published();
         // A view that is merged from two clusters has no version.
         let is_new = before.version != published.version
+            || before.state == Some(CacheState::Snapshot)
             || (published.version.is_none() && !before.instances.is(&published.instances));
-        if live && is_new && self.disk.is_some() {
+        if live && is_new && self.shared.disk.is_some() {
             self.unsaved.insert(service.key.clone());
         }
         service.publish(published);
     }
 
     fn load(&mut self, load: Load) {
-        let disk = self.disk.clone();
+        let disk = self.shared.disk.clone();
         self.loads.spawn_blocking(move || {
             let disk = |wanted: bool| disk.as_ref().filter(|_| wanted);
             Loaded {
@@ -266,12 +261,15 @@ impl Task {
             self.written.insert(load.service.clone(), view.written_at);
         }
         let mut core = self.shared.core.lock();
+        let is_reserve = (self.shared.disk.as_ref()).is_some_and(|disk| disk.is_default);
         if load.policy {
-            core.engine.policies.loaded(&load.service, policy);
+            (core.engine.policies).loaded(&load.service, policy, is_reserve);
         }
-        if load.view {
-            let view = view.map(|view| (view.cluster, view.snapshot));
-            core.engine.primary.loaded(&load.service, view);
+        let primary = &mut core.engine.primary;
+        match view.map(|view| (view.cluster, view.snapshot)) {
+            Some(view) if is_reserve => primary.reserve(now(), &load.service, view),
+            view if load.view => primary.loaded(&load.service, view),
+            _ => {}
         }
         core.settle();
     }
@@ -296,7 +294,7 @@ impl Task {
     /// Starts writing what changed, unless that is still under way: then the next tick will, and
     /// only the newest of each service is written.
     fn save(&mut self) {
-        let Some(disk) = self.disk.clone() else {
+        let Some(disk) = self.shared.disk.clone() else {
             return;
         };
         if !self.saving.is_empty() {

@@ -24,6 +24,7 @@ pub(super) fn options() -> Options {
         backup_credentials: None,
         namespace: "default".to_owned(),
         cache_dir: None,
+        has_default_cache: false,
         static_instances: HashMap::new(),
         request_timeout: Duration::from_secs(5),
         connect_timeout: Duration::from_secs(2),
@@ -31,6 +32,7 @@ pub(super) fn options() -> Options {
         client_name: "test".to_owned(),
         identity: Default::default(),
         ignore_policies: false,
+        admit_without_policy: false,
         is_for_sidecar: false,
         tls: None,
         authentication: Default::default(),
@@ -52,7 +54,7 @@ fn service() -> ServiceKey {
 #[tokio::test]
 async fn what_did_not_get_registered_is_forgotten() {
     let (driver, _task) = start(&options());
-    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None));
+    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None, None));
     assert!(register.as_mut().now_or_never().is_none(), "waits");
     {
         let mut core = driver.shared.core.lock();
@@ -71,13 +73,13 @@ async fn what_did_not_get_registered_is_forgotten() {
 async fn who_waits_hears_when_the_task_ends_without_closing() {
     let (driver, task) = start(&options());
     let followed = driver.follow(service()).unwrap();
-    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None));
+    let mut register = Box::pin(driver.register(service(), Instance::new("h:1"), None, None));
     assert!(register.as_mut().now_or_never().is_none(), "waits");
     // As when its runtime shuts down.
     drop(task);
     let closed = |error: quorate_types::Error| assert_eq!(error.code(), ErrorCode::Closed);
     closed(register.now_or_never().expect("is told").unwrap_err());
-    let again = driver.register(service(), Instance::new("h:1"), None);
+    let again = driver.register(service(), Instance::new("h:1"), None, None);
     closed(again.now_or_never().expect("is told").unwrap_err());
     assert!(followed.published().closed);
     closed(driver.follow(service()).map(|_| ()).unwrap_err());

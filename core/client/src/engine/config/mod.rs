@@ -122,6 +122,8 @@ pub(crate) struct ConfigState {
     /// The disk cache, until something is accepted.
     cached: Option<Record>,
     may_use_cache: bool,
+    /// Whether it is from the default cache directory, and so gives way to a cluster that lacks the data.
+    pub(crate) is_cache_reserve: bool,
     /// The result of opening, unless a candidate is accepted.
     open_error: Option<Error>,
     cache_update: Option<CacheUpdate>,
@@ -149,6 +151,7 @@ impl ConfigState {
             rejection: None,
             cached: None,
             may_use_cache: false,
+            is_cache_reserve: false,
             open_error: None,
             cache_update: None,
             written_at: None,
@@ -210,6 +213,7 @@ impl ConfigState {
             self.skipped_confirmed_at = sent;
         }
         self.cluster = cluster;
+        (self.cached).take_if(|cached| self.is_cache_reserve && cached.cluster != cluster);
         let in_force = self.accepted.as_ref().map(|(_, source)| *source);
         if self.error.take().is_some() && in_force == Some(Source::Mirror(self.changes)) {
             // Repairs a cache file that was damaged during the outage.
@@ -249,11 +253,13 @@ impl ConfigState {
 
     /// The mirror no longer tracks the servers, until the next [read](Self::read).
     pub(crate) fn interrupt(&mut self, error: Error) {
-        if error.code() == ErrorCode::PermissionDenied && !self.is_denied() {
+        let was_withdrawn = self.is_withdrawn();
+        self.error = Some(error);
+        if self.is_withdrawn() && !was_withdrawn {
+            self.cached.take_if(|_| self.is_cache_reserve);
             self.cache_update = Some(CacheUpdate::Remove);
             self.written_at = None;
         }
-        self.error = Some(error);
     }
 
     pub(crate) fn position(&self) -> Position {
@@ -388,7 +394,8 @@ impl ConfigState {
 
     /// The key and the reason, if the core itself rejects a record.
     fn objection(&self, record: &Record) -> Option<(Option<String>, String)> {
-        let last_good = (self.accepted.as_ref().map(|a| &a.0)).or(self.cached.as_ref());
+        let last_good = (self.accepted.as_ref().map(|a| &a.0))
+            .or(self.cached.as_ref().filter(|_| !self.is_cache_reserve));
         let is_wiped = last_good.is_some_and(|good| {
             let is_replaced = good.cluster != record.cluster
                 || good.snapshot.revision() > record.snapshot.revision();
@@ -423,17 +430,25 @@ impl ConfigState {
         Some(Error::new(ErrorCode::FailedPrecondition, message))
     }
 
-    fn is_denied(&self) -> bool {
-        (self.error.as_ref()).is_some_and(|error| error.code() == ErrorCode::PermissionDenied)
+    /// Whether the servers' response forbids a cache file.
+    fn is_withdrawn(&self) -> bool {
+        match self.error.as_ref().map(Error::code) {
+            Some(ErrorCode::NotFound) => self.is_cache_reserve,
+            code => code == Some(ErrorCode::PermissionDenied),
+        }
     }
 
     fn write_cache(&mut self) {
         if let Some((record, source)) = &self.accepted
             && *source != Source::Disk
-            && !self.is_denied()
+            && !self.is_withdrawn()
         {
             self.written_at = Some(record.confirmed_at);
-            self.cache_update = Some(CacheUpdate::Write(record.clone()));
+            // Secrets stay off the disk, and a program would take a value that is left out for one that is not set.
+            self.cache_update = Some(match record.snapshot.iter().any(ConfigValue::is_secret) {
+                true => CacheUpdate::Remove,
+                false => CacheUpdate::Write(record.clone()),
+            });
         }
     }
 }

@@ -31,7 +31,7 @@ impl ConfigValue {
         Self::of_document(key, bytes, mod_revision, false)
     }
 
-    /// A document's value. A secret one is left out of the disk cache.
+    /// A document's value. A secret one keeps the document out of the disk cache.
     pub(crate) fn of_document(key: &str, bytes: &[u8], mod_revision: i64, is_secret: bool) -> Self {
         Self(Arc::new(Value {
             key: key.into(),

@@ -2,7 +2,8 @@
 //!
 //! Each cluster has one candidate per service, and the later of the two is in force. A candidate is replaced by a later
 //! policy, or by any policy or deletion of another cluster id. So a lagging or empty member never rolls a policy back,
-//! while a cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster.
+//! while a cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster. A
+//! *reserve*, which comes from the default cache directory, gives way to any response of that cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -49,8 +50,10 @@ impl Revision {
 pub(crate) enum Readiness {
     /// A server or the disk may still provide the policy.
     Pending,
-    /// The policy is known, or no server is reachable.
+    /// The policy, or its absence, is known.
     Ready,
+    /// No server is reachable, and nothing is cached.
+    Unknown,
     /// A server is reachable but gives no usable policy, and none is cached.
     Withheld(Error),
 }
@@ -68,6 +71,7 @@ struct Candidate {
     /// The cluster's id; 0 if unknown.
     cluster: u64,
     revision: Arc<Revision>,
+    is_reserve: bool,
 }
 
 impl Candidate {
@@ -82,8 +86,10 @@ enum Cache {
     #[default]
     Unused,
     Loading,
-    /// The file's cluster and `changed_at_ms`, if there is a file.
-    Holds(Option<(u64, u64)>),
+    /// Whether there was a file.
+    Read(bool),
+    /// The cluster and `changed_at_ms` that this client has written.
+    Written(u64, u64),
 }
 
 /// The policy version that the client last confirmed to a cluster.
@@ -151,6 +157,7 @@ impl Entry {
         match &self.refusal {
             _ if !is_settled && !self.has_timed_out => Readiness::Pending,
             Some(refusal) if !is_known => Readiness::Withheld(refusal.clone()),
+            None if !is_known => Readiness::Unknown,
             _ => Readiness::Ready,
         }
     }
@@ -161,18 +168,24 @@ impl Entry {
         site: Site,
         cluster: u64,
         wire: v1::ServicePolicy,
+        is_reserve: bool,
     ) -> Result<(), String> {
         let held = &mut self.candidates[site as usize];
         match held {
             Some(held)
-                if !held.is_of_other(cluster)
+                if !held.is_reserve
+                    && !held.is_of_other(cluster)
                     && wire.changed_at_ms <= held.revision.wire.changed_at_ms =>
             {
                 held.cluster = held.cluster.max(cluster);
             }
             _ => {
                 let revision = Arc::new(Revision::read(service, wire)?);
-                *held = Some(Candidate { cluster, revision });
+                *held = Some(Candidate {
+                    cluster,
+                    revision,
+                    is_reserve,
+                });
             }
         }
         Ok(())
@@ -223,7 +236,7 @@ impl Policies {
     /// Whether the service's file is still unread. If so, [`loaded`](Self::loaded) must follow.
     pub(crate) fn start_loading(&mut self, service: &ServiceKey) -> bool {
         let entry = self.touch(service);
-        let is_unread = !matches!(entry.cache, Cache::Holds(_));
+        let is_unread = matches!(entry.cache, Cache::Unused | Cache::Loading);
         if is_unread {
             entry.cache = Cache::Loading;
         }
@@ -231,14 +244,18 @@ impl Policies {
     }
 
     /// The service's file was read: its cluster and its policy.
-    pub(crate) fn loaded(&mut self, service: &ServiceKey, found: Option<(u64, v1::ServicePolicy)>) {
+    pub(crate) fn loaded(
+        &mut self,
+        service: &ServiceKey,
+        found: Option<(u64, v1::ServicePolicy)>,
+        is_reserve: bool,
+    ) {
         let entry = self.touch(service);
-        let version = found.as_ref();
-        entry.cache = Cache::Holds(version.map(|(cluster, wire)| (*cluster, wire.changed_at_ms)));
+        entry.cache = Cache::Read(found.is_some());
         let primary = entry.candidates[Site::Primary as usize].as_ref();
         if let Some((cluster, wire)) = found
-            && !primary.is_some_and(|held| held.is_of_other(cluster))
-            && let Err(error) = entry.offer(service, Site::Primary, cluster, wire)
+            && !primary.is_some_and(|held| is_reserve || held.is_of_other(cluster))
+            && let Err(error) = entry.offer(service, Site::Primary, cluster, wire, is_reserve)
         {
             tracing::warn!(%service, error, "ignoring a cached policy that this SDK cannot read");
         }
@@ -254,12 +271,12 @@ impl Policies {
     ) -> Option<v1::SessionConfirmPolicy> {
         let (revision, is_change) = (wire.revision, wire.changed_at_ms > 0);
         let entry = self.touch(service);
+        // A server that has lost its data may have a new id, which must not count against a policy.
+        let cluster = if is_change { cluster } else { 0 };
+        let error = entry.offer(service, site, cluster, wire, false).err();
         if !is_change && entry.in_force().is_some_and(|held| held.policy.is_some()) {
             tracing::warn!(%service, "the server knows of no policy for this service; keeping the last one");
         }
-        // A server that has lost its data may have a new id, which must not count against a policy.
-        let cluster = if is_change { cluster } else { 0 };
-        let error = entry.offer(service, site, cluster, wire).err();
         entry.has_response |= site == Site::Primary;
         if let Some(error) = &error {
             tracing::warn!(%service, revision, error, "rejecting a policy that this SDK cannot read; keeping the last one");
@@ -318,7 +335,7 @@ impl Policies {
             }
             entry.has_timed_out = true;
             if is_blind {
-                tracing::warn!(%service, "no server is reachable and no policy is cached; admitting all calls meanwhile");
+                tracing::warn!(%service, "no server is reachable and no policy is cached");
             }
         }
     }
@@ -346,21 +363,24 @@ impl Policies {
     }
 
     /// The policies to write to the disk, each with its cluster. That a service never had one is written only for
-    /// `admit`, which then need not wait for a server.
+    /// `admit`, which needs it in an outage. The first response is written even if the file has it, to renew its name and age.
     pub(crate) fn take_unsaved(&mut self) -> Vec<(ServiceKey, u64, v1::ServicePolicy)> {
         let services = std::mem::take(&mut self.unsaved).into_iter();
         let unsaved = services.filter_map(|service| {
             let entry = self.entries.get_mut(&service)?;
-            let Cache::Holds(stored) = entry.cache else {
-                return None;
+            let has_file = match entry.cache {
+                Cache::Unused | Cache::Loading => return None,
+                Cache::Read(has_file) => has_file,
+                Cache::Written(..) => true,
             };
             let wire = entry.in_force()?.wire.clone();
             let primary = entry.candidates[Site::Primary as usize].as_ref();
             let cluster = primary.map_or(0, |candidate| candidate.cluster);
-            let version = Some((cluster, wire.changed_at_ms));
-            let matters = wire.changed_at_ms > 0 || entry.is_watched || stored.is_some();
-            (matters && stored != version).then(|| {
-                entry.cache = Cache::Holds(version);
+            let written = Cache::Written(cluster, wire.changed_at_ms);
+            let matters = wire.changed_at_ms > 0 || entry.is_watched || has_file;
+            let has_any_response = entry.confirmed.iter().any(Option::is_some);
+            (matters && has_any_response && entry.cache != written).then(|| {
+                entry.cache = written;
                 (service, cluster, wire)
             })
         });

@@ -51,7 +51,7 @@ fn a_cluster_with_another_id_is_obeyed_even_if_the_disk_is_read_later() {
     let mut policies = Policies::new(TIMEOUT);
     policies.received(&shop(), Primary, 7, wire(5, VALID));
     policies.received(&shop(), Primary, 8, wire(2, VALID));
-    policies.loaded(&shop(), Some((7, wire(5, VALID))));
+    policies.loaded(&shop(), Some((7, wire(5, VALID))), false);
     assert_eq!(revision(&policies), Some(2));
     assert_eq!(policies.take_unsaved(), [(shop(), 8, wire(2, VALID))]);
 }
@@ -106,7 +106,7 @@ fn admit_opens_without_a_policy_only_when_no_server_is_reachable_in_time() {
 fn a_cached_policy_decides_once_a_server_has_been_tried() {
     let start = Instant::now();
     let mut policies = watching(start);
-    policies.loaded(&shop(), Some((7, wire(5, VALID))));
+    policies.loaded(&shop(), Some((7, wire(5, VALID))), false);
     assert_eq!(policies.readiness(&shop()), Readiness::Pending);
     policies.advance(start, Contact::Failed);
     policies.advance(start, Contact::Live);
@@ -122,7 +122,7 @@ fn with_a_silent_server_a_cached_policy_decides_within_a_second() {
     ] {
         let start = Instant::now();
         let mut policies = watching(start);
-        policies.loaded(&shop(), cached);
+        policies.loaded(&shop(), cached, false);
         let due = policies.next_timer().unwrap();
         assert!(due - start < Duration::from_secs(1));
         policies.advance(due, Contact::Connecting);
@@ -137,7 +137,7 @@ fn an_empty_member_does_not_open_a_deny_list_that_is_still_being_read() {
     policies.received(&shop(), Primary, 7, wire(0, ""));
     assert_eq!(policies.readiness(&shop()), Readiness::Pending);
     assert_eq!(policies.take_unsaved(), []);
-    policies.loaded(&shop(), Some((7, wire(5, VALID))));
+    policies.loaded(&shop(), Some((7, wire(5, VALID))), false);
     assert_eq!(policies.readiness(&shop()), Readiness::Ready);
     assert_eq!(revision(&policies), Some(5));
 }
@@ -145,7 +145,7 @@ fn an_empty_member_does_not_open_a_deny_list_that_is_still_being_read() {
 #[test]
 fn the_lack_of_a_policy_is_saved_only_for_admit() {
     let mut policies = Policies::new(TIMEOUT);
-    policies.loaded(&shop(), None);
+    policies.loaded(&shop(), None, false);
     policies.received(&shop(), Primary, 7, wire(0, ""));
     assert_eq!(policies.take_unsaved(), []);
     policies.watch(Instant::now(), &shop());

@@ -9,6 +9,7 @@ use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use super::connection::Phase;
 use super::registrations::{InstanceUpdate, Name, Owner};
 use super::{Closing, Session, Ticket};
+use crate::engine::view::SERVER_HEAD_START;
 
 impl Session {
     /// Registers an instance, which must have an id; the answer comes for `ticket`.
@@ -53,6 +54,16 @@ impl Session {
     /// What a check of a registration has found.
     pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
         self.registrations.set_health(name, owner, healthy);
+    }
+
+    /// See [`Registrations::reclaim`](super::registrations::Registrations::reclaim).
+    pub(crate) fn reclaim(&mut self, name: &Name, owner: Owner) {
+        self.registrations.reclaim(name, owner);
+    }
+
+    /// See [`Registrations::relocate`](super::registrations::Registrations::relocate).
+    pub(crate) fn relocate(&mut self, former: &Name, owner: Owner, instance: Instance) -> Name {
+        self.registrations.relocate(former, owner, instance)
     }
 
     /// Ends a registration.
@@ -105,7 +116,7 @@ impl Session {
         mut found: Option<(u64, v1::ServiceSnapshot)>,
     ) {
         if let Some((_, snapshot)) = &mut found {
-            // It may have been written under another selector.
+            // A file under its former name may have been written under another selector.
             let (selector, _) = self.settings.selector(service);
             snapshot.instances.retain(|one| {
                 selector.admits(one.zone.as_bytes(), one.version.as_bytes(), |key, value| {
@@ -114,6 +125,18 @@ impl Session {
             });
         }
         self.subscriptions.loaded(service, found, self.cluster);
+        self.settle();
+    }
+
+    /// Like [`loaded`](Self::loaded), for a view that only stands in for a server that fails or is late.
+    pub(crate) fn reserve(
+        &mut self,
+        now: Instant,
+        service: &ServiceKey,
+        found: (u64, v1::ServiceSnapshot),
+    ) {
+        let head_start = SERVER_HEAD_START.min(self.settings.request_timeout / 2);
+        self.subscriptions.reserve(now + head_start, service, found);
         self.settle();
     }
 

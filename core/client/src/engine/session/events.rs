@@ -11,6 +11,7 @@ use super::connection::{Live, Phase};
 use super::governance::News;
 use super::registrations::Name;
 use super::{Output, Parting, Request, Session};
+use crate::notice::notice;
 
 impl Session {
     /// Takes one event in.
@@ -69,6 +70,9 @@ impl Session {
             }
             session_event::Body::Ejections(ejections) => {
                 self.governance.inbox.push(News::Ejections(ejections));
+            }
+            session_event::Body::Warning(warning) => {
+                notice!("{}", warning.replace(char::is_control, " "))
             }
             session_event::Body::Quotas(quotas) => self.governance.inbox.push(News::Quotas(quotas)),
         }

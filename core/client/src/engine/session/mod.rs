@@ -315,6 +315,7 @@ impl Session {
         }
         self.registrations.retry_due(now);
         self.subscriptions.fetch_due(now);
+        self.subscriptions.use_due_reserves(now, self.cluster);
         self.governance.retry_due(now);
         if self.closing.is_some_and(|closing| closing.deadline <= now) {
             self.finish();
@@ -338,6 +339,7 @@ impl Session {
             self.callers_due.next(),
             self.registrations.next_retry().filter(|_| live),
             self.subscriptions.next_fetch().filter(|_| live),
+            self.subscriptions.next_reserve(),
             self.governance.next_retry().filter(|_| live),
             self.closing.map(|closing| closing.deadline),
         ]
@@ -472,6 +474,9 @@ impl Session {
 
     /// Turns what the parts have to say into outputs.
     fn settle(&mut self) {
+        if self.last_failure.is_some() {
+            self.subscriptions.use_all_reserves(self.cluster);
+        }
         for notice in self.registrations.take_notices() {
             if let Notice::Answer(ticket, answer) = &notice {
                 self.callers_due.clear(ticket);

@@ -58,6 +58,9 @@ pub(crate) struct Subscriptions {
     unsent: BTreeSet<ServiceKey>,
     /// Services to be fetched whole, when due.
     fetches: Deadlines<ServiceKey>,
+    /// Views from the default cache directory, with their clusters. They are used only if the server fails or is late.
+    reserves: BTreeMap<ServiceKey, (u64, v1::ServiceSnapshot)>,
+    reserves_due: Deadlines<ServiceKey>,
     /// No longer followed; the server is to be told.
     ended: BTreeSet<ServiceKey>,
     /// Views whose content or standing changed since last asked.
@@ -98,6 +101,7 @@ impl Subscriptions {
         self.unsent.remove(service);
         self.fetches.clear(service);
         self.changed.remove(service);
+        self.reserves.remove(service);
         if let Some(left) = self.services.remove(service)
             && left.standing == Standing::Sent
         {
@@ -127,6 +131,41 @@ impl Subscriptions {
         if subscription.standing == Standing::Loading {
             subscription.standing = Standing::Unsent;
             self.unsent.insert(service.clone());
+        }
+    }
+
+    /// The disk was read, and its view is held back until `due`.
+    pub(crate) fn reserve(
+        &mut self,
+        due: Instant,
+        service: &ServiceKey,
+        found: (u64, v1::ServiceSnapshot),
+    ) {
+        self.reserves.insert(service.clone(), found);
+        self.reserves_due.set(service.clone(), due);
+        self.loaded(service, None, None);
+    }
+
+    pub(crate) fn use_due_reserves(&mut self, now: Instant, cluster: Option<u64>) {
+        while let Some(service) = self.reserves_due.pop_due(now) {
+            self.use_reserve(&service, cluster);
+        }
+    }
+
+    pub(crate) fn use_all_reserves(&mut self, cluster: Option<u64>) {
+        while let Some(service) = self.reserves.keys().next().cloned() {
+            self.use_reserve(&service, cluster);
+        }
+    }
+
+    pub(crate) fn next_reserve(&self) -> Option<Instant> {
+        self.reserves_due.next()
+    }
+
+    fn use_reserve(&mut self, service: &ServiceKey, cluster: Option<u64>) {
+        let is_of_cluster = |(own, _): &(u64, _)| cluster.is_none_or(|cluster| cluster == *own);
+        if let Some(found) = self.reserves.remove(service).filter(is_of_cluster) {
+            self.loaded(service, Some(found), cluster);
         }
     }
 
@@ -214,6 +253,7 @@ impl Subscriptions {
         for (service, subscription) in &mut self.services {
             // What the disk has is not known yet.
             let may_have_data = subscription.standing == Standing::Loading
+                || self.reserves.contains_key(service)
                 || subscription.view.state(false).is_some();
             if (is_final || !may_have_data) && subscription.refused.as_ref() != Some(error) {
                 subscription.refused = Some(error.clone());
@@ -236,6 +276,10 @@ impl Subscriptions {
         cluster: Option<u64>,
         random: &mut fastrand::Rng,
     ) {
+        // A cluster that has just restarted may lack instances that still run.
+        if !snapshot.complete {
+            self.use_reserve(service, cluster);
+        }
         let Some(subscription) = self.services.get_mut(service) else {
             return;
         };

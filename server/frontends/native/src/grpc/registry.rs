@@ -85,6 +85,14 @@ impl Registry for RegistryApi {
         self.encode(response.map(Held::send))
     }
 
+    async fn find_absent(
+        &self,
+        request: Request<v1::FindAbsentRequest>,
+    ) -> Result<Response<v1::FindAbsentResponse>, Status> {
+        let (caller, request) = caller::split(request);
+        self.encode(self.service.find_absent(&caller, request).await)
+    }
+
     async fn list_services(
         &self,
         request: Request<v1::ListServicesRequest>,

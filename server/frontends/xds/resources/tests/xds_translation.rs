@@ -654,14 +654,14 @@ fn grpcs_ring_hash_gets_one_locality() {
 }
 
 #[test]
-fn envoy_hedges_only_the_calls_that_may_run_twice() {
+fn envoy_hedges_only_reads() {
     let hedged = |call: &str, dialect| {
         let routes = translated(&policy(call), &[], &profile(dialect)).routes;
         Vec::from_iter((routes.iter()).map(|route| action(route).hedge_policy.is_some()))
     };
     let call = "call: {hedge: true, try_timeout: 50ms}";
-    // The first route matches the idempotent methods.
-    assert_eq!(hedged(call, Dialect::Envoy), [true, false]);
+    // The routes match reads, the other idempotent methods, and the rest.
+    assert_eq!(hedged(call, Dialect::Envoy), [true, false, false]);
     assert_eq!(hedged(call, Dialect::Grpc), [false]);
     assert_eq!(hedged("call: {hedge: true}", Dialect::Envoy), [false; 2]);
 }

@@ -52,6 +52,9 @@ impl Sink {
             enforces: &|service| from.calls(service) || from.provides(service),
             may_register: &|service| from.may_register(service),
         };
+        if !client.user.is_empty() {
+            traffic.note_lacks(from, &client, &body);
+        }
         traffic.take(&client, body);
     }
 }
@@ -78,6 +81,61 @@ impl Traffic {
             Body::Traffic(report) => self.take_report(from, report),
             Body::Demand(demand) => self.take_demand(from, demand),
         }
+    }
+
+    /// Tells a client and the policy's status of a report or a demand that has no effect, for lack of a right.
+    fn note_lacks(&self, from: &Reporter<'_>, client: &Client<'_>, body: &Body) {
+        let user = client.user;
+        let as_provider = |service: &ServiceKey| {
+            let lack = (!(client.may_register)(service)).then(|| {
+                format!(
+                    "fleet limits apply to this process alone, and its served requests are not counted: \
+                     user {user} needs the right to register {service}"
+                )
+            });
+            from.set_lack(service, true, lack);
+        };
+        let as_caller = |service: &ServiceKey| {
+            let lack = (!self.is_witness(client, service)).then(|| {
+                format!(
+                    "calls to {service} count for no ejection, rollout or alert: user {user} needs the right to \
+                     register that service, or a caller name that it may register and that the service admits"
+                )
+            });
+            from.set_lack(service, false, lack);
+        };
+        match body {
+            Body::Demand(demand) => {
+                let services = demand.limits.iter();
+                let services = services.filter_map(|limit| service_key(limit.service.as_ref()));
+                services.for_each(|service| as_provider(&service));
+            }
+            Body::Traffic(report) => {
+                for traffic in &report.services {
+                    let Some(service) = service_key(traffic.service.as_ref()) else {
+                        continue;
+                    };
+                    if !traffic.edges.is_empty() && self.depends_on_calls(&service) {
+                        as_caller(&service);
+                    }
+                    if traffic.admitted > 0
+                        || !traffic.admissions.is_empty()
+                        || !traffic.served.is_empty()
+                    {
+                        as_provider(&service);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether the service has a policy that acts on its callers' reports.
+    fn depends_on_calls(&self, service: &ServiceKey) -> bool {
+        self.0.registry.policy(service).is_some_and(|current| {
+            let policy = &current.policy;
+            let is_judged = policy.rollout.is_some() || policy.alerts != Default::default();
+            is_judged || policy.fleet_ejection && **policy != Default::default()
+        })
     }
 
     fn take_report(&self, from: &Client<'_>, report: TrafficReport) {

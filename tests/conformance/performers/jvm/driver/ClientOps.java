@@ -39,6 +39,7 @@ final class ClientOps {
     c.optional("caller", TEXT).ifPresent(builder::caller);
     c.optional("zone", TEXT).ifPresent(builder::zone);
     c.optional("ignore_policies", FLAG).ifPresent(builder::ignorePolicies);
+    c.optional("admit_without_policy", FLAG).ifPresent(builder::admitWithoutPolicy);
     c.chosen("balancer", TEXT).forEach(builder::balancer);
     var fixed = new LinkedHashMap<String, List<Instance>>();
     for (Arguments each : c.numbered("static")) {

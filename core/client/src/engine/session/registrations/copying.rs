@@ -46,7 +46,10 @@ impl Registrations {
 
     /// Copies the desired state of the registration `name` from `original`.
     pub(crate) fn copy(&mut self, original: &Self, name: &Name) {
-        let entry = original.entries.get(name);
+        let entry = original
+            .entries
+            .get(name)
+            .filter(|entry| !entry.is_displaced);
         let wanted = entry.and_then(|entry| Some((entry.owner, entry.wanted.as_ref()?)));
         let Some((owner, instance)) = wanted else {
             if let Some(owner) = self.owner(name) {
@@ -79,7 +82,9 @@ impl Registrations {
 
     /// The number of instances that the last session has accepted.
     pub(crate) fn accepted(&self) -> usize {
-        let is_accepted = |entry: &&Entry| entry.wanted.is_some() && entry.acknowledged > 0;
+        let is_accepted = |entry: &&Entry| {
+            entry.wanted.is_some() && entry.acknowledged > 0 && !entry.is_displaced
+        };
         self.entries.values().filter(is_accepted).count()
     }
 

@@ -9,6 +9,8 @@
 //! Callers wait with a ticket for the version they asked for. A call that was refused puts the
 //! entry back to what a server last accepted; a registration that nobody waits for any more
 //! (refused, out of time, its future dropped) is withdrawn, so that nothing is left behind.
+//!
+//! An entry whose id another program has registered is *displaced*: it is not sent until that one has gone.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -20,6 +22,7 @@ use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, S
 use super::Ticket;
 use super::deadlines::Deadlines;
 use crate::engine::backoff::Backoff;
+use crate::notice::notice;
 
 mod copying;
 mod outcomes;
@@ -54,6 +57,8 @@ pub(crate) enum Notice {
     Standing(Owner, u64),
     /// Someone else removed it, and it will not be put back.
     Evicted(Owner, RemovalReason),
+    /// Another program has registered its id.
+    Displaced(Owner),
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +80,7 @@ struct Entry {
     in_flight: Option<InFlight>,
     /// Whether any server may know of it.
     sent: bool,
+    is_displaced: bool,
     /// What a server last accepted, and for whom.
     accepted: Option<(Arc<Instance>, Owner, u64)>,
     /// Who waits, and for which version.
@@ -113,7 +119,7 @@ pub(crate) struct Registrations {
 impl Registrations {
     /// The instances that the program wants registered, by their names.
     pub(crate) fn wanted_instances(&self) -> impl Iterator<Item = (&ServiceKey, &Instance)> {
-        let entries = self.entries.iter();
+        let entries = self.entries.iter().filter(|(_, entry)| !entry.is_displaced);
         entries.filter_map(|(name, entry)| Some((&name.0, entry.wanted.as_deref()?)))
     }
 
@@ -145,6 +151,10 @@ impl Registrations {
             .entry(Arc::clone(&name))
             .or_insert_with(|| Entry::new(owner));
         self.retries.clear(&name);
+        if std::mem::take(&mut entry.is_displaced) {
+            let notice = Notice::Evicted(entry.owner, RemovalReason::Replaced);
+            self.notices.push(notice);
+        }
         entry.owner = owner;
         entry.want(Some(Arc::new(instance)));
         entry.waiting.push((entry.version, ticket));
@@ -155,6 +165,38 @@ impl Registrations {
         };
         self.tickets.insert(ticket, caller);
         self.enqueue(&name);
+    }
+
+    /// Sends a displaced registration again.
+    pub(crate) fn reclaim(&mut self, name: &Name, owner: Owner) {
+        if let Some(entry) = self.entries.get_mut(name)
+            && entry.owner == owner
+            && std::mem::take(&mut entry.is_displaced)
+        {
+            notice!(
+                "instance {} of {} is no longer registered by another client; registering it again",
+                name.1,
+                name.0
+            );
+            entry.version += 1;
+            self.enqueue(name);
+        }
+    }
+
+    /// Registers `instance`, whose id may differ, in the place of what `owner` has under `former`. Returns its name.
+    pub(crate) fn relocate(&mut self, former: &Name, owner: Owner, instance: Instance) -> Name {
+        let name = Name::new((former.0.clone(), instance.id.clone()));
+        if name != *former {
+            self.deregister(former, owner, None);
+            self.confirmed.insert(owner);
+        }
+        let entry = self.entries.entry(Arc::clone(&name));
+        let entry = entry.or_insert_with(|| Entry::new(owner));
+        entry.owner = owner;
+        entry.want(Some(Arc::new(instance)));
+        self.retries.clear(&name);
+        self.enqueue(&name);
+        name
     }
 
     /// Whether an instance of the service is registered, or the server may still think so.
@@ -197,6 +239,13 @@ impl Registrations {
         }
         if let Some(metadata) = update.metadata {
             instance.metadata = metadata;
+        }
+        if entry.is_displaced {
+            // It may return, and must then not be up if it is draining.
+            entry.want(Some(Arc::new(instance)));
+            self.notices
+                .push(Notice::Answer(ticket, Err(displaced(name))));
+            return;
         }
         if instance.same_content(&wanted) && entry.acknowledged == entry.version {
             let revision = entry.accepted.as_ref().map_or(0, |(_, _, r)| *r);
@@ -284,7 +333,10 @@ impl Registrations {
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
             };
-            if entry.in_flight.is_some() || entry.acknowledged == entry.version {
+            if entry.in_flight.is_some()
+                || entry.acknowledged == entry.version
+                || entry.is_displaced
+            {
                 continue;
             }
             entry.sent = true;
@@ -346,7 +398,7 @@ impl Registrations {
 
     /// How many are wanted.
     pub(crate) fn wanted(&self) -> usize {
-        self.entries.values().filter(|e| e.wanted.is_some()).count()
+        self.wanted_instances().count()
     }
 
     /// The client closes: everybody is told, nothing is left.
@@ -426,6 +478,7 @@ impl Entry {
             acknowledged: 0,
             in_flight: None,
             sent: false,
+            is_displaced: false,
             accepted: None,
             waiting: Vec::new(),
             backoff: Backoff::default(),
@@ -436,6 +489,14 @@ impl Entry {
         self.wanted = wanted;
         self.version += 1;
     }
+}
+
+fn displaced(name: &Name) -> Error {
+    let message = format!(
+        "instance {} of service {} was replaced by another client, and is listed again when that one has gone",
+        name.1, name.0
+    );
+    Error::new(ErrorCode::NotFound, message)
 }
 
 fn gone(name: &Name) -> Error {

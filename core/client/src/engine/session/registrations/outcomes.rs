@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use quorate_types::{Error, ErrorCode, Instance, RemovalReason};
 
-use super::{InFlight, Name, Notice, Owner, Registrations, gone};
+use super::{InFlight, Name, Notice, Owner, Registrations, displaced, gone};
 use crate::notice::notice;
 
 impl Registrations {
@@ -162,7 +162,10 @@ impl Registrations {
             return;
         };
         let newer = |accepted: &(Arc<Instance>, Owner, u64)| accepted.2 > revision;
-        if entry.wanted.is_none() || entry.accepted.as_ref().is_some_and(newer) {
+        if entry.wanted.is_none()
+            || entry.is_displaced
+            || entry.accepted.as_ref().is_some_and(newer)
+        {
             return;
         }
         let registers = |sent: &InFlight| sent.content.is_some();
@@ -175,20 +178,25 @@ impl Registrations {
             // The newest registration counts: the server comes to ours after the other's, and tells
             // the other.
             Some(RemovalReason::Replaced) if registers || again => {}
+            Some(RemovalReason::Replaced) if !self.is_copy => {
+                let error = displaced(name);
+                notice!(
+                    "{}. Processes that share a port need the ids ADDRESS#PID",
+                    error.message()
+                );
+                (entry.is_displaced, entry.sent, entry.accepted) = (true, false, None);
+                self.notices.push(Notice::Displaced(entry.owner));
+                self.touch(name);
+                self.answer_up_to(name, u64::MAX, &Err(error));
+            }
             Some(
                 reason @ (RemovalReason::Deregistered
                 | RemovalReason::Operator
                 | RemovalReason::Replaced),
             ) => {
                 let owner = entry.owner;
-                let advice = match reason {
-                    RemovalReason::Replaced => {
-                        ". Processes that share a port need the ids ADDRESS#PID"
-                    }
-                    _ => "",
-                };
                 notice!(
-                    "instance {} of {} was removed by another client or an operator ({reason}); not registering it again{advice}",
+                    "instance {} of {} was removed by another client or an operator ({reason}); not registering it again",
                     name.1,
                     name.0
                 );

@@ -86,13 +86,16 @@ pub(super) fn policy(call: &CallSettings, is_safe: bool, dialect: Dialect) -> Op
     })
 }
 
-/// Leaves an attempt running when its `try_timeout` starts a retry. Envoy would do that for any request, so only a
-/// `policy` that repeats a call after a reset gets it.
-pub(super) fn hedge(call: &CallSettings, policy: Option<&RetryPolicy>) -> Option<HedgePolicy> {
-    let is_safe = policy?.retry_on.split(',').any(|name| name == "reset");
-    (call.hedge? && call.try_timeout.is_some() && is_safe).then_some(HedgePolicy {
-        hedge_on_per_try_timeout: true,
-    })
+/// Leaves an attempt running when its `try_timeout` starts a retry.
+pub(super) const HEDGE: HedgePolicy = HedgePolicy {
+    hedge_on_per_try_timeout: true,
+};
+
+/// Whether reads with this `policy` get [`HEDGE`]. Envoy would send the copy even if the policy retries no timeout.
+pub(super) fn hedges(call: &CallSettings, policy: Option<&RetryPolicy>) -> bool {
+    let retries_resets =
+        |policy: &RetryPolicy| policy.retry_on.split(',').any(|name| name == "reset");
+    call.hedge == Some(true) && call.try_timeout.is_some() && policy.is_some_and(retries_resets)
 }
 
 /// Keeps Envoy from repeating a call at an instance that it has tried, which it does when it finds no other.

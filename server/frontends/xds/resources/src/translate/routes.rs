@@ -69,6 +69,7 @@ struct Rule<'a> {
     route: Option<&'a policy::Route>,
     matcher: RouteMatch,
     retry_policy: Option<RetryPolicy>,
+    hedges: bool,
 }
 
 impl<'a> Rules<'a> {
@@ -104,11 +105,16 @@ impl<'a> Rules<'a> {
         let any = retries::policy(call, route.is_some_and(retries::is_declared_safe), dialect);
         let idempotent = retries::policy(call, true, dialect);
         let mut variants = Vec::new();
-        if dialect == Dialect::Envoy && idempotent != any {
-            let method = matching::one_of(":method", &retries::IDEMPOTENT);
-            variants.push(([headers.as_slice(), &[method]].concat(), idempotent));
+        let only = |methods: &[&str]| {
+            [headers.as_slice(), &[matching::one_of(":method", methods)]].concat()
+        };
+        if dialect == Dialect::Envoy && retries::hedges(call, idempotent.as_ref()) {
+            variants.push((only(&policy::READ_METHODS), idempotent.clone(), true));
         }
-        variants.push((headers, any));
+        if dialect == Dialect::Envoy && idempotent != any {
+            variants.push((only(&retries::IDEMPOTENT), idempotent, false));
+        }
+        variants.push((headers, any, false));
         let Context {
             service, profile, ..
         } = self.context;
@@ -116,7 +122,7 @@ impl<'a> Rules<'a> {
         let action = size_of::<Route>()
             + profile.caller.as_ref().map_or(0, String::len)
             + target * route.map_or(1, |route| route.to.len().max(1));
-        let variant_bytes = variants.iter().map(|(headers, retry_policy)| {
+        let variant_bytes = variants.iter().map(|(headers, retry_policy, _)| {
             let conditions = headers
                 .iter()
                 .map(|one| size_of::<HeaderMatcher>() + one.encoded_len());
@@ -130,13 +136,14 @@ impl<'a> Rules<'a> {
             if self.is_too_costly() {
                 return;
             }
-            let rules = variants.iter().map(|(headers, retry_policy)| Rule {
+            let rules = variants.iter().map(|(headers, retry_policy, hedges)| Rule {
                 route,
                 matcher: RouteMatch {
                     path_specifier: Some(path.clone()),
                     headers: headers.clone(),
                 },
                 retry_policy: retry_policy.clone(),
+                hedges: *hedges,
             });
             self.rules.extend(rules);
         }
@@ -236,7 +243,7 @@ impl<'a> Rules<'a> {
             request_headers_to_add.extend(caller.map(|it| http::header(CALLER_HEADER, it)));
             response_headers_to_remove.push(responses::METRICS_HEADER.to_owned());
             let sizes: Vec<_> = to.iter().map(|(group, _)| &*sizes[group]).collect();
-            action.hedge_policy = retries::hedge(self.call(rule.route), rule.retry_policy.as_ref());
+            action.hedge_policy = rule.hedges.then_some(retries::HEDGE);
             fit_retries(&mut action, &sizes);
         } else {
             action.max_stream_duration = timeout.map(|timeout| MaxStreamDuration {

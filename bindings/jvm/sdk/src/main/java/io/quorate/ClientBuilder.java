@@ -31,6 +31,7 @@ public final class ClientBuilder {
   private @Nullable Duration connectTimeout;
   private boolean majority;
   private boolean ignorePolicies;
+  private boolean admitWithoutPolicy;
   private boolean closeOnExit = true;
 
   ClientBuilder() {}
@@ -69,7 +70,11 @@ public final class ClientBuilder {
     return text("namespace", namespace);
   }
 
-  /** A directory in which discovered services and configuration survive a restart. */
+  /**
+   * The directory in which services, policies and configuration survive a restart, or {@code off}.
+   * The default is {@code QUORATE_CACHE_DIR}, or else {@code quorate} in the user's cache
+   * directory.
+   */
   public ClientBuilder cacheDir(Path directory) {
     return text("cache_dir", directory);
   }
@@ -197,6 +202,12 @@ public final class ClientBuilder {
     return this;
   }
 
+  /** Admits every call while no server is reachable and the disk cache lacks the policy. */
+  public ClientBuilder admitWithoutPolicy(boolean admitWithoutPolicy) {
+    this.admitWithoutPolicy = admitWithoutPolicy;
+    return this;
+  }
+
   /**
    * Whether a JVM shutdown hook closes the client; {@code true} by default. Hooks run concurrently,
    * so turn it off if a hook of yours or of your framework still needs the client.
@@ -231,6 +242,7 @@ public final class ClientBuilder {
             Native.nanosOrNull(connectTimeout),
             majority,
             ignorePolicies,
+            admitWithoutPolicy,
             balancer,
             selectors,
             staticInstances);

@@ -245,6 +245,9 @@ public final class QuorateClient implements AutoCloseable {
   /**
    * Watches a key or a prefix: every change, in order and without gaps. The stream throws {@link
    * OutOfRangeException} if the history that it needs was compacted.
+   *
+   * <p>Without a start revision, this waits for a server. The stream then delivers every later
+   * write.
    */
   public EventStream<WatchBatch> watch(String key, WatchOptions options) {
     return watch(Bytes.of(key, "key"), options);
@@ -252,15 +255,19 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Like {@link #watch(String, WatchOptions)}, with a binary key. */
   public EventStream<WatchBatch> watch(Bytes key, WatchOptions options) {
-    return new EventStream<>(
+    byte[] bytes = Bytes.array(key, "key");
+    var stream =
         Native.call(
-            () ->
-                raw.watch(
-                    Bytes.array(key, "key"),
-                    options.prefix,
-                    options.startRevision,
-                    options.previous)),
-        WatchBatch::from);
+            () -> raw.watch(bytes, options.prefix, options.startRevision, options.previous));
+    if (options.startRevision == 0) {
+      try {
+        Pending.of(raw::watchesStarted).await();
+      } catch (RuntimeException failure) {
+        stream.stop();
+        throw failure;
+      }
+    }
+    return new EventStream<>(stream, WatchBatch::from);
   }
 
   // Locks, elections and leases

@@ -51,7 +51,10 @@ public final class Registration implements AutoCloseable {
     return raw.revision();
   }
 
-  /** Why an operator or another client removed the instance, which is then not registered again. */
+  /**
+   * Why an operator or another client removed the instance. Only one that another program has
+   * replaced is registered again, when that one has gone.
+   */
   public Optional<RemovalReason> evicted() {
     return Optional.ofNullable(raw.evicted()).map(name -> Names.parse(RemovalReason.class, name));
   }
@@ -100,7 +103,8 @@ public final class Registration implements AutoCloseable {
    * is registered. It replaces any earlier check.
    *
    * <p>True makes the instance up. False, an exception, or no result within the interval (at least
-   * 2 s) makes it down. A draining instance stays draining. Calls never overlap.
+   * 2 s) makes it down. A draining instance stays draining. A call that hangs is overtaken after
+   * about 10 s.
    *
    * @param interval 10 ms to 1 h
    */

@@ -300,10 +300,10 @@ class GrpcTest {
   void admitsByCallerAndRate() throws Exception {
     serve("1", reply -> respond(reply, "ok"));
     ManagedChannel channel = open(new QuorateChannel(client, service));
-    policy("callers: {deny: [web]}");
+    policy("callers: {verified: false, deny: [web]}");
     assertEquals(Status.Code.PERMISSION_DENIED, failure(channel).getStatus().getCode());
 
-    policy("callers: {allow: [web]}\nlimits: [{name: hourly, rate: 1/h}]");
+    policy("callers: {verified: false, allow: [web]}\nlimits: [{name: hourly, rate: 1/h}]");
     assertEquals("ok", call(channel));
     StatusRuntimeException limited = failure(channel);
     assertEquals(Status.Code.RESOURCE_EXHAUSTED, limited.getStatus().getCode());
@@ -406,7 +406,7 @@ class GrpcTest {
   void anEntryPointRemovesTheLaneAndTheCaller() throws Exception {
     admission.entry(true);
     serve("1", reply -> respond(reply, CallContext.current().baggage()));
-    policy("callers: {deny: [web]}");
+    policy("callers: {verified: false, deny: [web]}");
     try (var scope = CallContext.EMPTY.withBaggage("tenant=7").withLane("blue").attach()) {
       assertEquals("tenant=7", call(open(new QuorateChannel(client, service))));
     }

@@ -35,6 +35,7 @@ import org.springframework.core.env.Environment;
  * @param selectors Selectors by service name.
  * @param majority Whether a registration waits for a majority of its replicas.
  * @param ignorePolicies Whether to ignore all traffic policies.
+ * @param admitWithoutPolicy Whether to admit all requests while the policy cannot be known.
  * @param credentials PEM file with the key, the certificate and the CA.
  * @param backupCredentials Credentials file for the backup endpoints.
  * @param user User name.
@@ -63,6 +64,7 @@ public record QuorateProperties(
     @DefaultValue Map<String, String> selectors,
     @Nullable Boolean majority,
     @Nullable Boolean ignorePolicies,
+    @Nullable Boolean admitWithoutPolicy,
     @Nullable File credentials,
     @Nullable File backupCredentials,
     @Nullable String user,
@@ -168,6 +170,7 @@ public record QuorateProperties(
     IfSet.value(algorithm, builder::algorithm);
     IfSet.value(majority, builder::majority);
     IfSet.value(ignorePolicies, builder::ignorePolicies);
+    IfSet.value(admitWithoutPolicy, builder::admitWithoutPolicy);
     IfSet.path(credentials, builder::credentials);
     IfSet.path(backupCredentials, builder::backupCredentials);
     IfSet.value(user, builder::user);

@@ -148,7 +148,7 @@ class ProviderTest {
           application.getBean(QuorateClient.class),
           service,
           """
-          callers: {allow: [web]}
+          callers: {verified: false, allow: [web]}
           limits:
             - {name: exports, match: {path: {exact: /export}}, rate: 1/h}
             - {name: slow, match: {path: {exact: /slow}}, concurrency: 1}
