@@ -33,7 +33,7 @@ type Config struct {
 // Config reads the keys under prefix, and follows their changes. The prefix is a directory: "app" means "app/". The
 // options may be nil.
 //
-// If no server can be reached or the values are rejected, it starts from [Options.CacheDir]. Without a cache, it
+// If no server can be reached or the values are rejected, it starts from the disk cache. Without a cache, it
 // retries until the deadline of ctx, or for one request timeout if there is none; rejected values then fail it with
 // [ErrFailedPrecondition].
 func (c *Client) Config(ctx context.Context, prefix string, options *ConfigOptions) (*Config, error) {

@@ -113,9 +113,14 @@ type subscription struct {
 	route unsafe.Pointer
 }
 
-func (s *subscription) start(loop *eventLoop, start subscribe, receive receiver) (err error) {
+func (s *subscription) start(loop *eventLoop, start subscribe, receive receiver) error {
 	cgoGate.enter()
 	defer cgoGate.leave()
+	return s.open(loop, start, receive)
+}
+
+// open is start without the gate.
+func (s *subscription) open(loop *eventLoop, start subscribe, receive receiver) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var watch *C.quorate_watch_t

@@ -165,7 +165,7 @@ func (o *Options) native(k *call) *C.quorate_client_options_t {
 	to.caller = k.optionalText(o.Caller)
 	to.zone = k.override(o.Zone)
 	to.ignore_policies = flag(o.IgnorePolicies)
-	to.admit_without_policy = flag(o.AdmitWithoutPolicy)
+	to.admit_without_policy = C.int64_t(flag(o.AdmitWithoutPolicy))
 	return to
 }
 

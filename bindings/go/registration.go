@@ -17,7 +17,7 @@ import (
 const minCheckTimeout = 2 * time.Second
 
 // Registration is a registered instance. It stays registered, through broken connections and restarted servers,
-// until it is deregistered or evicted, or its client is closed.
+// until it is deregistered or evicted for good, or its client is closed.
 type Registration struct {
 	client *Client
 	handle *handle[*C.quorate_registration_t]

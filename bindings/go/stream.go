@@ -21,8 +21,15 @@ type Stream[T any] struct {
 }
 
 func newStream[T any](c *Client, start subscribe, convert func(*C.quorate_event_t) T) (*Stream[T], error) {
+	cgoGate.enter()
+	defer cgoGate.leave()
+	return openStream(c, start, convert)
+}
+
+// openStream is newStream without the gate.
+func openStream[T any](c *Client, start subscribe, convert func(*C.quorate_event_t) T) (*Stream[T], error) {
 	buffer := &eventBuffer{client: c, changed: make(chan struct{})}
-	if err := buffer.subscription.start(c.events, start, buffer.receive); err != nil {
+	if err := buffer.subscription.open(c.events, start, buffer.receive); err != nil {
 		return nil, err
 	}
 	s := &Stream[T]{buffer, convert}

@@ -64,12 +64,10 @@ func (c *Client) Watch(key string, options *WatchOptions) (*Stream[KeyEvents], e
 	native.start_revision = C.int64_t(o.StartRevision)
 	native.previous = flag(o.Previous)
 	start := func(k *call, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		// This call waits, and must not hold up those that do not.
-		cgoGate.leave()
-		defer cgoGate.enter()
 		return C.quorate_watch(c.handle.in(k), k.key(key), size(key), &native, queue, userData, watch, k.err)
 	}
-	return newStream(c, start, func(event *C.quorate_event_t) KeyEvents {
+	// This call waits, so it stays outside the gate of those that do not.
+	return openStream(c, start, func(event *C.quorate_event_t) KeyEvents {
 		keys := event.keys
 		return KeyEvents{int64(keys.revision), convertAll(keys.events, keys.event_count, convertKeyEvent)}
 	})

@@ -4,6 +4,7 @@ import json
 import random
 import shutil
 import stat
+import time
 from typing import NamedTuple
 
 import pytest
@@ -120,3 +121,14 @@ def test_a_directory_that_cannot_be_written_costs_only_the_cache(servers, cache,
     assert caplog.text.count("cannot write the disk cache") <= 1
     server.kill()
     assert observe(server, is_up=False) == ("outage",) * 3
+
+
+@pytest.mark.parametrize("is_named", [False, True])
+def test_one_dead_endpoint_is_no_outage(servers, cache, is_named):
+    server = servers.start("serve")
+    endpoints, options = [server.client, servers.address()], {"cache_dir": cache if is_named else None}
+    for _ in range(12):
+        with quorate.Client(endpoints, request_timeout=TIMEOUT, **options) as client:
+            started = time.monotonic()
+            # A named directory is also used when a server is slow.
+            assert client.discover("shop").freshness.state == "live" or (is_named and time.monotonic() - started > 0.7)

@@ -268,7 +268,7 @@ enum quorate_event_kind_t
    */
   QUORATE_EVENT_LOST = 4,
   /**
-   * Somebody else removed a registered instance for good: see `reason`.
+   * Somebody else removed or replaced a registered instance: see `reason`.
    */
   QUORATE_EVENT_EVICTED = 5,
   /**
@@ -1138,8 +1138,8 @@ typedef struct quorate_client_options_t {
    */
   const char *default_namespace;
   /**
-   * A directory in which discovered services survive a restart of this program. NULL, the
-   * default: they are kept in memory only.
+   * The directory in which services, policies and configurations survive a restart of this program,
+   * or "off". NULL is QUORATE_CACHE_DIR, or else `quorate` in the user's cache directory.
    */
   const char *cache_dir;
   /**
@@ -1254,6 +1254,11 @@ typedef struct quorate_client_options_t {
    * the same.
    */
   int32_t ignore_policies;
+  /**
+   * Not 0: admission accepts every call while no server is reachable and the disk cache lacks the
+   * policy. QUORATE_ADMIT_WITHOUT_POLICY does the same.
+   */
+  int64_t admit_without_policy;
 } quorate_client_options_t;
 
 /**
@@ -2674,7 +2679,8 @@ quorate_code_t quorate_attempts_retry(const struct quorate_attempts_t *attempts,
 
 /**
  * Declares, before the first pick, that the program can run two attempts of this call at once. The
- * call is hedged if it is `idempotent` and the policy's `hedge` is set, or else `by_default`.
+ * policy's `hedge` decides, or else `by_default`. Only a call that is safe to race is hedged: one that
+ * is `idempotent` and has a read's method, or one with the label `quorate.safe_to_race` set to `true`.
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_FORKED.
  */
@@ -4536,8 +4542,8 @@ const char *quorate_registration_address(const struct quorate_registration_t *re
 uint64_t quorate_registration_revision(const struct quorate_registration_t *registration);
 
 /**
- * Why somebody else took it away for good, if so: a quorate_reason_t, 0 if not. Such a one is not
- * put back; register again if that is wanted. quorate_registration_notify() tells when it happens.
+ * Why somebody else removed or replaced it: a quorate_reason_t, or 0. Only one that another program
+ * has replaced returns, when that one has gone. quorate_registration_notify() tells when it happens.
  */
 int32_t quorate_registration_evicted(const struct quorate_registration_t *registration);
 
@@ -4586,7 +4592,8 @@ quorate_code_t quorate_registration_notify(const struct quorate_registration_t *
 /**
  * Has the instance's health checked, in the place of any check before: puts a QUORATE_EVENT_CHECK
  * with `user_data` into the queue now, and `interval_ms` (10 ms to 1 h) after each
- * quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy.
+ * quorate_registration_report(). No report within the interval (at least 2 s) counts as unhealthy,
+ * and the next event then comes about 10 s later.
  * When the instance is gone, QUORATE_EVENT_END. Free the watch with quorate_watch_free().
  *
  * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_NOT_FOUND, QUORATE_CLOSED.
@@ -4992,7 +4999,10 @@ void quorate_watch_options_init(struct quorate_watch_options_t *options, size_t 
  * QUORATE_EVENT_END, with QUORATE_OUT_OF_RANGE if the history it needs was compacted away.
  * `options` may be NULL. Free the watch with quorate_watch_free().
  *
- * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_CLOSED.
+ * Without a start revision, this call waits for a server, at most for the request timeout. The watch
+ * then delivers every later write.
+ *
+ * Errors: QUORATE_INVALID_ARGUMENT, QUORATE_UNAVAILABLE, QUORATE_TIMEOUT, QUORATE_CLOSED.
  */
 quorate_code_t quorate_watch(const struct quorate_client_t *client,
                              const void *key,

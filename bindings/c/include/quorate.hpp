@@ -349,7 +349,7 @@ class [[nodiscard]] Registration {
   std::string service() const { return quorate_registration_service(handle_.get()); }
   std::string service_namespace() const { return quorate_registration_namespace(handle_.get()); }
   std::uint64_t revision() const { return quorate_registration_revision(handle_.get()); }
-  /* Why somebody else removed it for good, if so. */
+  /* Why somebody else removed or replaced it, if so. */
   std::optional<quorate_reason_t> evicted() const {
     auto reason = static_cast<quorate_reason_t>(quorate_registration_evicted(handle_.get()));
     return reason == QUORATE_REASON_NONE ? std::nullopt : std::make_optional(reason);

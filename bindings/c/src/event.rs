@@ -47,7 +47,7 @@ pub enum quorate_event_kind_t {
     QUORATE_EVENT_LEADER = 3,
     /// A lock of any kind, leadership or a lease is lost.
     QUORATE_EVENT_LOST = 4,
-    /// Somebody else removed a registered instance for good: see `reason`.
+    /// Somebody else removed or replaced a registered instance: see `reason`.
     QUORATE_EVENT_EVICTED = 5,
     /// The client has something to say: see `log`.
     QUORATE_EVENT_LOG = 6,

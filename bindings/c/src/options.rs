@@ -220,7 +220,8 @@ pub struct quorate_client_options_t {
     pub ignore_policies: i32,
     /// Not 0: admission accepts every call while no server is reachable and the disk cache lacks the
     /// policy. QUORATE_ADMIT_WITHOUT_POLICY does the same.
-    pub admit_without_policy: i32,
+    // Wide, because a narrow field would lie in the padding of older programs' structs.
+    pub admit_without_policy: i64,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.

@@ -183,8 +183,8 @@ pub unsafe extern "C" fn quorate_registration_revision(
     })
 }
 
-/// Why somebody else took it away for good, if so: a quorate_reason_t, 0 if not. Such a one is not
-/// put back; register again if that is wanted. quorate_registration_notify() tells when it happens.
+/// Why somebody else removed or replaced it: a quorate_reason_t, or 0. Only one that another program
+/// has replaced returns, when that one has gone. quorate_registration_notify() tells when it happens.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_registration_evicted(
     registration: *const quorate_registration_t,

@@ -460,7 +460,7 @@ export class Client implements AsyncDisposable {
     return this.once(name, scheduled, { ttlMs, limits }).run(job, wait);
   }
 
-  /** The keys under `prefix`, kept current in memory; with the client's `cacheDir`, also on disk. Values
+  /** The keys under `prefix`, kept current in memory and in the disk cache. Values
    * are `Buffer`s, or with `json` frozen JSON values, whose types `Values` can name by key. */
   config(prefix: string, options?: ConfigOptions<Record<string, Buffer>> & { json?: false | undefined }): Promise<Config>;
   config<Values = Record<string, unknown>>(prefix: string, options: ConfigOptions<Values>): Promise<Config<Values>>;

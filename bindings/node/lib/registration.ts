@@ -85,8 +85,8 @@ export interface CheckOptions {
 /**
  * A registered instance. It stays registered, through broken connections and restarted servers,
  * until it is deregistered, its client is closed, or the process ends. It does not keep the process
- * alive. Emits `evicted` if somebody else removes it for good, or registers its id; it is not put back
- * then.
+ * alive. Emits `evicted` if somebody else removes it, or registers its id. Only a replaced one
+ * returns, when the other program has gone.
  */
 export class Registration extends Kept<RegistrationEvents> implements AsyncDisposable {
   readonly #native: native.Registration;
@@ -108,7 +108,7 @@ export class Registration extends Kept<RegistrationEvents> implements AsyncDispo
     return call(() => this.#native.revision());
   }
 
-  /** Why somebody else took it away for good, if so. */
+  /** Why somebody else removed or replaced it, if so. */
   get evicted(): RemovalReason | null {
     return call(() => this.#native.evicted());
   }

@@ -148,7 +148,7 @@ pub struct CallSettings {
     pub attempts: Option<u32>,
     /// The outcomes that are retried.
     pub retry_on: Option<RetryOn>,
-    /// Whether a late call that may run twice is also sent to another instance.
+    /// Whether a late call that is safe to race is also sent to another instance.
     pub hedge: Option<bool>,
 }
 

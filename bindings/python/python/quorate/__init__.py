@@ -16,7 +16,6 @@ from quorate._async_handles import (
     AsyncLostSignal,
     AsyncRegistration,
     AsyncStream,
-    AsyncWatch,
     Entering,
 )
 from quorate._barrier import (
@@ -126,7 +125,6 @@ __all__ = [
     "AsyncSchedule",
     "AsyncScheduledRun",
     "AsyncStream",
-    "AsyncWatch",
     "Barrier",
     "CacheState",
     "CancelledError",

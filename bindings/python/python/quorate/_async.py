@@ -346,8 +346,8 @@ class AsyncClient(BaseClient):
         validator: Validator | None = None,
         timeout: Duration | None = None,
     ) -> Entering[AsyncConfig]:
-        """Loads the keys under ``prefix`` and keeps them up to date in memory. With the client's
-        ``cache_dir``, it starts from disk if no server is reachable. Await it, or enter it with
+        """Loads the keys under ``prefix`` and keeps them up to date in memory. It starts from the
+        disk cache if no server is reachable. Await it, or enter it with
         ``async with``.
 
         ``document``: read the configuration document ``NAME`` or ``NAMESPACE/NAME`` instead.

@@ -454,7 +454,7 @@ class AsyncRegistration(Registered, _AsyncHeld):
     servers, until it is deregistered or its client is closed."""
 
     async def wait_evicted(self, timeout: Duration | None = None) -> RemovalReason | None:
-        """Waits until somebody else takes it away for good, and says why; ``None`` when the seconds
+        """Waits until somebody else removes or replaces it, and says why; ``None`` when the seconds
         are up or it was deregistered."""
         return self.evicted if await _loop.run(self._registration.wait_evicted(timeout)) else None
 

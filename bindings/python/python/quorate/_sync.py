@@ -329,8 +329,8 @@ class Client(BaseClient):
         validator: Validator | None = None,
         timeout: Duration | None = None,
     ) -> Config:
-        """Loads the keys under ``prefix`` and keeps them up to date in memory. With the client's
-        ``cache_dir``, it starts from disk if no server is reachable.
+        """Loads the keys under ``prefix`` and keeps them up to date in memory. It starts from the
+        disk cache if no server is reachable.
 
         ``document``: read the configuration document ``NAME`` or ``NAMESPACE/NAME`` instead.
         ``json``: decode each value; otherwise values are ``bytes``.

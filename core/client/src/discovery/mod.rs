@@ -267,7 +267,7 @@ fn enough(published: &Published, is_late: bool) -> Option<Result<(), Error>> {
         Some(CacheState::Live | CacheState::Stale) => Some(Ok(())),
         Some(CacheState::Snapshot) if is_late => Some(Ok(())),
         Some(CacheState::Snapshot | CacheState::Static)
-            if published.unreachable.is_some() || published.refused.is_some() =>
+            if published.is_outage || published.refused.is_some() =>
         {
             Some(Ok(()))
         }

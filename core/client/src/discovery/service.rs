@@ -125,6 +125,8 @@ pub(crate) struct Published {
     pub(crate) refused: Option<Error>,
     /// Why there is no server.
     pub(crate) unreachable: Option<Arc<str>>,
+    /// Whether every server has failed, and not only the last one tried.
+    pub(crate) is_outage: bool,
     /// The client was closed: nothing follows.
     pub(crate) closed: bool,
 }
@@ -146,6 +148,7 @@ impl Published {
             resyncs: 0,
             refused: None,
             unreachable: None,
+            is_outage: false,
             closed: false,
         }
     }

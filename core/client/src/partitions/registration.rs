@@ -50,6 +50,15 @@ pub(super) async fn maintain(worker: &Worker) -> Error {
             result.map(|handle| registered = Some(handle))
         };
         match result {
+            // A registration that another program has replaced keeps the change for its return.
+            Err(error)
+                if error.code() == ErrorCode::NotFound
+                    && registered
+                        .as_ref()
+                        .is_some_and(crate::Registered::is_active) =>
+            {
+                let _ = statement.changed().await;
+            }
             Ok(()) => {
                 backoff.reset();
                 let _ = statement.changed().await;

@@ -43,6 +43,10 @@ impl SiteStream {
         }
     }
 
+    pub(super) fn have_all_failed(&self) -> bool {
+        self.servers.have_all_failed()
+    }
+
     /// Sends what the engine has, as far as there is room.
     pub(super) fn send(&mut self, engine: &mut Sessions, now: std::time::Instant) {
         while self.link.has_room()

@@ -53,6 +53,8 @@ pub(crate) struct Task {
     unsaved: BTreeSet<ServiceKey>,
     saving: JoinSet<()>,
     unreachable: Option<Arc<str>>,
+    /// Whether every server of the primary cluster has failed.
+    is_outage: bool,
     ticks: u64,
     closed: bool,
 }
@@ -79,6 +81,7 @@ impl Task {
             unsaved: BTreeSet::new(),
             saving: JoinSet::new(),
             unreachable: None,
+            is_outage: false,
             ticks: 0,
             closed: false,
         }
@@ -132,6 +135,12 @@ impl Task {
             // Before anything is sent: a reconnect must not register a former leader again.
             core.withdraw_former_leaders(now);
             core.engine.timer(now);
+            let was_outage = self.is_outage;
+            self.is_outage = core.engine.primary.last_failure().is_some()
+                && (was_outage || self.primary.have_all_failed());
+            if self.is_outage {
+                core.engine.primary.use_reserves();
+            }
             // A health check's result reaches the backup's session here.
             core.settle();
             shared.govern(&mut core, now);
@@ -147,12 +156,13 @@ impl Task {
             {
                 self.load(load);
             }
-            if outputs.is_empty() {
+            let has_turned = was_outage != self.is_outage;
+            if outputs.is_empty() && !has_turned {
                 let report = shared.is_busy().then(|| self.reporter.next_timer());
                 let timers = core.engine.next_timer().into_iter().chain(report);
                 return timers.min().map(Instant::from);
             }
-            let changed = self.publications(&core, &outputs);
+            let changed = self.publications(&core, &outputs, has_turned);
             drop(core);
             for (service, published) in changed {
                 self.publish(&service, published);
@@ -173,11 +183,12 @@ impl Task {
         &mut self,
         core: &Core,
         outputs: &[(Site, Output)],
+        has_turned: bool,
     ) -> Vec<(Arc<Service>, Published)> {
         let closed = outputs.iter().any(|(_, output)| *output == Output::Closed);
         let unreachable = core.engine.last_failure();
         let unreachable = unreachable.as_deref();
-        let turned = unreachable.is_some() != self.unreachable.is_some();
+        let turned = has_turned || unreachable.is_some() != self.unreachable.is_some();
         if unreachable != self.unreachable.as_deref() {
             self.unreachable = unreachable.map(Arc::from);
         }
@@ -227,6 +238,7 @@ impl Task {
             resyncs: shown.resyncs,
             refused: shown.refused.cloned(),
             unreachable: self.unreachable.clone(),
+            is_outage: self.is_outage && self.unreachable.is_some(),
             closed,
         })
     }

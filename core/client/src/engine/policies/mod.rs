@@ -3,7 +3,7 @@
 //! Each cluster has one candidate per service, and the later of the two is in force. A candidate is replaced by a later
 //! policy, or by any policy or deletion of another cluster id. So a lagging or empty member never rolls a policy back,
 //! while a cluster that was restored under a new id is obeyed. The disk cache stands for the primary cluster. A
-//! *reserve*, which comes from the default cache directory, gives way to any response of that cluster.
+//! *reserve*, which comes from the default cache directory, also gives way to another cluster that has no policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -71,7 +71,6 @@ struct Candidate {
     /// The cluster's id; 0 if unknown.
     cluster: u64,
     revision: Arc<Revision>,
-    is_reserve: bool,
 }
 
 impl Candidate {
@@ -109,8 +108,10 @@ struct Entry {
     confirmed: [Option<Confirmed>; 2],
     cache: Cache,
     is_watched: bool,
-    /// Whether the primary has sent a policy, or the lack of one.
-    has_response: bool,
+    /// The id of the primary cluster, once it has sent a policy or the lack of one.
+    responder: Option<u64>,
+    /// Whether the primary's candidate is a reserve.
+    has_reserve: bool,
     /// Whether an attempt to reach the primary has failed.
     has_failed: bool,
     /// Whether `admit` has waited long enough.
@@ -153,7 +154,9 @@ impl Entry {
     fn readiness(&self) -> Readiness {
         let is_known = self.in_force().is_some();
         let is_settled = self.cache != Cache::Loading
-            && (self.has_response || self.refusal.is_some() || (is_known && self.has_failed));
+            && (self.responder.is_some()
+                || self.refusal.is_some()
+                || (is_known && self.has_failed));
         match &self.refusal {
             _ if !is_settled && !self.has_timed_out => Readiness::Pending,
             Some(refusal) if !is_known => Readiness::Withheld(refusal.clone()),
@@ -168,24 +171,18 @@ impl Entry {
         site: Site,
         cluster: u64,
         wire: v1::ServicePolicy,
-        is_reserve: bool,
     ) -> Result<(), String> {
         let held = &mut self.candidates[site as usize];
         match held {
             Some(held)
-                if !held.is_reserve
-                    && !held.is_of_other(cluster)
+                if !held.is_of_other(cluster)
                     && wire.changed_at_ms <= held.revision.wire.changed_at_ms =>
             {
                 held.cluster = held.cluster.max(cluster);
             }
             _ => {
                 let revision = Arc::new(Revision::read(service, wire)?);
-                *held = Some(Candidate {
-                    cluster,
-                    revision,
-                    is_reserve,
-                });
+                *held = Some(Candidate { cluster, revision });
             }
         }
         Ok(())
@@ -252,10 +249,15 @@ impl Policies {
     ) {
         let entry = self.touch(service);
         entry.cache = Cache::Read(found.is_some());
+        entry.has_reserve = is_reserve && entry.responder.is_none();
         let primary = entry.candidates[Site::Primary as usize].as_ref();
         if let Some((cluster, wire)) = found
-            && !primary.is_some_and(|held| is_reserve || held.is_of_other(cluster))
-            && let Err(error) = entry.offer(service, Site::Primary, cluster, wire, is_reserve)
+            && !primary.is_some_and(|held| held.is_of_other(cluster))
+            && !(is_reserve
+                && entry
+                    .responder
+                    .is_some_and(|responder| responder != cluster))
+            && let Err(error) = entry.offer(service, Site::Primary, cluster, wire)
         {
             tracing::warn!(%service, error, "ignoring a cached policy that this SDK cannot read");
         }
@@ -271,13 +273,18 @@ impl Policies {
     ) -> Option<v1::SessionConfirmPolicy> {
         let (revision, is_change) = (wire.revision, wire.changed_at_ms > 0);
         let entry = self.touch(service);
+        if site == Site::Primary {
+            let is_reserve = std::mem::take(&mut entry.has_reserve);
+            let held = &mut entry.candidates[site as usize];
+            held.take_if(|held| is_reserve && !is_change && held.is_of_other(cluster));
+            entry.responder = Some(cluster);
+        }
         // A server that has lost its data may have a new id, which must not count against a policy.
         let cluster = if is_change { cluster } else { 0 };
-        let error = entry.offer(service, site, cluster, wire, false).err();
+        let error = entry.offer(service, site, cluster, wire).err();
         if !is_change && entry.in_force().is_some_and(|held| held.policy.is_some()) {
             tracing::warn!(%service, "the server knows of no policy for this service; keeping the last one");
         }
-        entry.has_response |= site == Site::Primary;
         if let Some(error) = &error {
             tracing::warn!(%service, revision, error, "rejecting a policy that this SDK cannot read; keeping the last one");
             let message = format!("this SDK cannot read revision {revision}; upgrade it: {error}");

@@ -9,7 +9,6 @@ use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 use super::connection::Phase;
 use super::registrations::{InstanceUpdate, Name, Owner};
 use super::{Closing, Session, Ticket};
-use crate::engine::view::SERVER_HEAD_START;
 
 impl Session {
     /// Registers an instance, which must have an id; the answer comes for `ticket`.
@@ -128,15 +127,21 @@ impl Session {
         self.settle();
     }
 
-    /// Like [`loaded`](Self::loaded), for a view that only stands in for a server that fails or is late.
+    /// Like [`loaded`](Self::loaded), for a view that only stands in for servers that have all failed or are late.
     pub(crate) fn reserve(
         &mut self,
         now: Instant,
         service: &ServiceKey,
         found: (u64, v1::ServiceSnapshot),
     ) {
-        let head_start = SERVER_HEAD_START.min(self.settings.request_timeout / 2);
-        self.subscriptions.reserve(now + head_start, service, found);
+        // Enough to pass over a silent server, and still within the first `discover`.
+        let due = now + self.settings.request_timeout.mul_f64(0.8);
+        self.subscriptions.reserve(due, service, found);
+    }
+
+    /// Every server has failed.
+    pub(crate) fn use_reserves(&mut self) {
+        self.subscriptions.use_all_reserves(self.cluster);
         self.settle();
     }
 

@@ -474,9 +474,6 @@ impl Session {
 
     /// Turns what the parts have to say into outputs.
     fn settle(&mut self) {
-        if self.last_failure.is_some() {
-            self.subscriptions.use_all_reserves(self.cluster);
-        }
         for notice in self.registrations.take_notices() {
             if let Notice::Answer(ticket, answer) = &notice {
                 self.callers_due.clear(ticket);

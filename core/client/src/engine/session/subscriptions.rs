@@ -58,7 +58,7 @@ pub(crate) struct Subscriptions {
     unsent: BTreeSet<ServiceKey>,
     /// Services to be fetched whole, when due.
     fetches: Deadlines<ServiceKey>,
-    /// Views from the default cache directory, with their clusters. They are used only if the server fails or is late.
+    /// Views from the default cache directory, with their clusters. They are used only in an outage.
     reserves: BTreeMap<ServiceKey, (u64, v1::ServiceSnapshot)>,
     reserves_due: Deadlines<ServiceKey>,
     /// No longer followed; the server is to be told.

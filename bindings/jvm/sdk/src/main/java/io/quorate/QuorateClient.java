@@ -255,19 +255,25 @@ public final class QuorateClient implements AutoCloseable {
 
   /** Like {@link #watch(String, WatchOptions)}, with a binary key. */
   public EventStream<WatchBatch> watch(Bytes key, WatchOptions options) {
-    byte[] bytes = Bytes.array(key, "key");
-    var stream =
-        Native.call(
-            () -> raw.watch(bytes, options.prefix, options.startRevision, options.previous));
+    EventStream<WatchBatch> stream = startWatch(key, options);
     if (options.startRevision == 0) {
       try {
         Pending.of(raw::watchesStarted).await();
       } catch (RuntimeException failure) {
-        stream.stop();
+        stream.close();
         throw failure;
       }
     }
-    return new EventStream<>(stream, WatchBatch::from);
+    return stream;
+  }
+
+  /** Does not wait for a server. */
+  EventStream<WatchBatch> startWatch(Bytes key, WatchOptions options) {
+    byte[] bytes = Bytes.array(key, "key");
+    return new EventStream<>(
+        Native.call(
+            () -> raw.watch(bytes, options.prefix, options.startRevision, options.previous)),
+        WatchBatch::from);
   }
 
   // Locks, elections and leases

@@ -17,13 +17,13 @@ public fun <T : Any> EventStream<T>.consumeAsFlow(): Flow<T> = eventFlow { this 
 public fun QuorateClient.watchFlow(
     key: String,
     options: WatchOptions = WatchOptions(),
-): Flow<WatchBatch> = eventFlow { watch(key, options) }
+): Flow<WatchBatch> = watchFlow(Bytes.of(key, "key"), options)
 
 /** [QuorateClient.watch] of a binary key, as a cold flow. */
 public fun QuorateClient.watchFlow(
     key: Bytes,
     options: WatchOptions = WatchOptions(),
-): Flow<WatchBatch> = eventFlow { watch(key, options) }
+): Flow<WatchBatch> = eventFlow { startWatch(key, options) }
 
 /** [QuorateClient.watchService] as a cold flow. */
 public fun QuorateClient.watchServiceFlow(service: String): Flow<ServiceEvent> = eventFlow {

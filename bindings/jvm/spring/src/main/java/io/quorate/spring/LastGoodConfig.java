@@ -39,14 +39,14 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
 
   /** Writes the prefix's newest values to the cache directory, if there is one and they bind. */
   void save(QuorateClient client, ConfigLocation location) {
-    if (properties().cacheDir() != null) {
+    if (hasCache()) {
       newestThatBinds(client, location);
     }
   }
 
   /** Updates the cache file that {@link ConfigImport} reads, for a source that has a validator. */
   void saveImport(QuorateClient client, ConfigLocation location) {
-    if (properties().cacheDir() != null) {
+    if (hasCache()) {
       location.request(client).open().close();
     }
   }
@@ -89,6 +89,12 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
     } catch (QuorateException none) {
       return Optional.empty();
     }
+  }
+
+  private boolean hasCache() {
+    Object named = properties().cacheDir();
+    String directory = String.valueOf(named != null ? named : System.getenv("QUORATE_CACHE_DIR"));
+    return !directory.equalsIgnoreCase("off");
   }
 
   private QuorateProperties properties() {
