@@ -48,7 +48,11 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
 
 
 def test_refusals_are_on_the_edges_and_alerts_on_the_services(server, visit, connect, name):
-    apply(server, name, "service: orders\ncallers: {verified: false, deny: [crawler]}\nalerts: {min_healthy: 1, for: 0s}\n")
+    apply(
+        server,
+        name,
+        "service: orders\ncallers: {verified: false, deny: [crawler]}\nalerts: {min_healthy: 1, for: 0s}\n",
+    )
     client = connect(server, namespace=name)
     client.discover("orders")
 

@@ -205,7 +205,9 @@ def test_a_tab_as_indentation_gets_the_same_hint_from_both_parsers(servers):
 
 def test_a_schema_and_a_policy_may_have_a_list_that_only_libyaml_reads(servers, tmp_path):
     server = servers.start("serve")
-    server.quorate("policy", "apply", "-", stdin='service: shop\ncallers:\n  verified: false\n  allow: [\n    "web"\n  ]\n')
+    server.quorate(
+        "policy", "apply", "-", stdin='service: shop\ncallers:\n  verified: false\n  allow: [\n    "web"\n  ]\n'
+    )
     (schema := tmp_path / "schema").write_text('required: [\n  "hosts"\n]\n')
     assert "hosts" in failure(publish(server, "a.yaml", "a: 1", "--schema", schema, check=False))[1]
     publish(server, "a.yaml", LIST, "--schema", schema)

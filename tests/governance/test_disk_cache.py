@@ -75,7 +75,9 @@ def test_programs_that_share_a_directory_see_only_what_they_have_seen(servers, c
         server.quorate("auth", "enable")
 
     rng, is_up, recalled = random.Random(seed), [True, True], set()
-    programs = [Program(*traits) for traits in [(0, "a", "root"), (0, "b", "root"), (0, "b", "guest"), (1, "b", "root")]]
+    programs = [
+        Program(*traits) for traits in [(0, "a", "root"), (0, "b", "root"), (0, "b", "guest"), (1, "b", "root")]
+    ]
     # A selector changes only the view.
     views, others = {}, {}
     for step in range(2, 32):

@@ -12,7 +12,9 @@ def test_refused_calls_are_on_the_edges_and_raise_an_alert(servers):
     server = servers.start("serve", *FAST)
     limits = [{"name": "few", "rate": "1/h", "burst": 30}]
     alerts = {"refusal_rate": "50%", "error_rate": "1%", "window": "10m", "for": "0s"}
-    apply(server, {"service": "gate", "callers": {"verified": False, "deny": ["bot"]}, "limits": limits, "alerts": alerts})
+    apply(
+        server, {"service": "gate", "callers": {"verified": False, "deny": ["bot"]}, "limits": limits, "alerts": alerts}
+    )
     with quorate.Client(server.client, caller="web") as client, client.register("gate", "h:1"):
         client.discover("gate")
         for _ in range(40):

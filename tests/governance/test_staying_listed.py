@@ -14,7 +14,8 @@ import subprocess, sys, time, quorate
 def ip(line, *prefix):
     subprocess.run([*prefix, "ip", *line.split()], check=True)
 
-host = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; read end"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+host = subprocess.Popen(["unshare", "--net", "sh", "-c", "echo; read end"], **pipes)
 host.stdout.readline()
 there = "nsenter", "--target", str(host.pid), "--net"
 ip(f"link add near type veth peer name far netns {host.pid}")

@@ -218,7 +218,11 @@ def test_the_workers_at_an_address_are_counted_ejected_and_overridden_as_one(clu
 def test_refusals_and_audits_are_shown_as_text(cluster, connect):
     provider = connect(cluster[0])
     limits = [{"name": "one", "rate": "1/h", "burst": 1}]
-    apply(cluster[0], provider, {"service": "gate", "callers": {"verified": False, "deny": ["bot"], "mode": "audit"}, "limits": limits})
+    apply(
+        cluster[0],
+        provider,
+        {"service": "gate", "callers": {"verified": False, "deny": ["bot"], "mode": "audit"}, "limits": limits},
+    )
     provider.admit("gate", caller="default/bot").release()
     for caller in ["default/web", "\x1b[2J"]:
         with pytest.raises(quorate.ResourceExhaustedError):

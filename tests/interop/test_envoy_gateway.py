@@ -153,7 +153,9 @@ def test_mutual_tls_is_used_exactly_toward_sidecars_and_names_the_gateway(gatewa
     gateway.sidecar("mixed", gateway.program("behind").server_port)
     gateway.register("mixed", "bare")
     client = gateway.add_host("mixed.test", "{service: mixed}")
-    gateway.apply("policy", "{service: mixed, callers: {verified: false, allow: [edge]}, call: {attempts: 1, timeout: 33s}}")
+    gateway.apply(
+        "policy", "{service: mixed, callers: {verified: false, allow: [edge]}, call: {attempts: 1, timeout: 33s}}"
+    )
     until("the policy applies", lambda: has_timeout(client, "33000"))
     client.expect("behind")
     assert {client.name_at() for _ in range(100)} == {"behind", "bare"}

@@ -51,9 +51,7 @@ async def provide(endpoints, numbers, stack):
         if start % PER_CLIENT == 0:
             client = await stack.enter_async_context(quorate.AsyncClient(endpoints, request_timeout=120))
         batch = numbers[start : start + 200]
-        await asyncio.gather(
-            *(client.register(f"s{one // PER_SERVICE}", f"h{one}:80", ttl=TTL) for one in batch)
-        )
+        await asyncio.gather(*(client.register(f"s{one // PER_SERVICE}", f"h{one}:80", ttl=TTL) for one in batch))
 
 
 @pytest.mark.timeout(3600)

@@ -99,7 +99,12 @@ test('grpc: the first good response wins, or else the last, and a cancellation e
       else held.push({ reply, request: call.request, over: once(call, 'cancelled') });
     };
     for (let made = 0; made < 3; made++) await grpcInstance(service, handler);
-    const shop = stub(service, { idempotent: true, labels: { 'quorate.safe_to_race': 'true' }, hedge: true, retries: 1 });
+    const shop = stub(service, {
+      idempotent: true,
+      labels: { 'quorate.safe_to_race': 'true' },
+      hedge: true,
+      retries: 1,
+    });
     for (let made = 0; made < WARM; made++) await unary(shop);
     let call;
     const result = new Promise((resolve) => {

@@ -37,7 +37,10 @@ test('labels that would be lost are rejected', async () => {
 
 test('an admission holds its place until it is disposed of, once', async () => {
   const service = name();
-  await apply(service, { limits: [{ name: 'busy', concurrency: 1 }], callers: { verified: false, deny: ['crawler'], mode: 'audit' } });
+  await apply(service, {
+    limits: [{ name: 'busy', concurrency: 1 }],
+    callers: { verified: false, deny: ['crawler'], mode: 'audit' },
+  });
   // A new client has to wait for the policy.
   const provider = open();
   const first = await provider.admit(service, { caller: 'crawler' });

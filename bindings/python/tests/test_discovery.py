@@ -63,8 +63,8 @@ def test_register_and_discover(client: Client, server: Server, name: str) -> Non
                 registration.update(weight=1)
 
 
-def test_a_dropped_registration_goes(client: Client, name: str) -> None:
-    registration = client.register(name, "127.0.0.1:81")
+def test_a_registration_that_is_not_kept_goes(client: Client, name: str) -> None:
+    registration = client.register(name, "127.0.0.1:81", keep=False)
     events = client.watch_service(name)
     assert len(next(events).added) == 1
     del registration

@@ -173,8 +173,8 @@ def test_lease(client: Client, name: str) -> None:
         client.put(name, "", lease=lease.id)
 
 
-def test_a_dropped_lease_is_revoked(client: Client, name: str) -> None:
-    lease = client.lease(60)
+def test_a_lease_that_is_not_kept_is_revoked(client: Client, name: str) -> None:
+    lease = client.lease(60, keep=False)
     client.put(name, "here", lease=lease)
     watch = client.watch(name, start_revision=client.put(name + "x", "").revision)
     del lease

@@ -99,8 +99,8 @@ def test_a_lost_lock_is_told(client: Client, name: str) -> None:
             raise KeyError("matters more")
 
 
-def test_a_dropped_guard_releases(client: Client, name: str) -> None:
-    guard = client.lock(name, ttl=60).acquire()
+def test_a_guard_that_is_not_kept_releases(client: Client, name: str) -> None:
+    guard = client.lock(name, ttl=60).acquire(keep=False)
     del guard
     with client.lock(name, timeout=30):
         pass

@@ -29,5 +29,7 @@ def quorate_client(quorate_server: Server) -> Iterator[quorate.Client]:
     import quorate
 
     # The empty options keep credentials for a real cluster, in QUORATE_* variables, out of it.
-    with quorate.Client(quorate_server.endpoint, credentials="", tls_server_name="", user="", cache_dir="off") as client:
+    with quorate.Client(
+        quorate_server.endpoint, credentials="", tls_server_name="", user="", cache_dir="off"
+    ) as client:
         yield client

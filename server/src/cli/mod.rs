@@ -103,8 +103,8 @@ Examples:
       Run a single member with data in ./quorate.data and clients on 127.0.0.1:2379
   quorate serve --secure --name one --listen-client 10.0.0.1:2379 --listen-peer 10.0.0.1:2380
       Accept clients and members from other machines, with TLS and authentication
-  quorate serve --join-token-file token --name two --listen-client 10.0.0.2:2379 --listen-peer 10.0.0.2:2380
-      Join that cluster with the output of 'quorate token create', and become a voter after catching up
+  quorate serve --join-token-file token --listen-client 10.0.0.2:2379 --listen-peer 10.0.0.2:2380 --name two
+      Join that cluster with the output of 'quorate token create'
   quorate serve --listen-client 127.0.0.1:0 --listen-peer 127.0.0.1:0 --ready-file ready.json
       For tests: pick free ports and write them to ready.json
   quorate serve --insecure --name one --listen-peer 10.0.0.1:2380 --listen-client 10.0.0.1:2379 \\

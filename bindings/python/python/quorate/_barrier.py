@@ -50,9 +50,7 @@ class Barrier(_BaseBarrier):
 class AsyncBarrier(_BaseBarrier):
     """A ``Barrier`` for asyncio."""
 
-    def hold(
-        self, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = True
-    ) -> Entering[AsyncLockGuard]:
+    def hold(self, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = True) -> Entering[AsyncLockGuard]:
         """See ``Barrier.hold``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
         when the hold is lost."""
         site = call_site()

@@ -155,8 +155,7 @@ class Acquisitions(Generic[G]):
             for inherited in self._guards.copy():
                 inherited._guard.is_released()  # Raises ForkedClientError.
             raise FailedPreconditionError(
-                f'lock "{self._name}" is not held through this object; '
-                "call its acquire() before release()"
+                f'lock "{self._name}" is not held through this object; call its acquire() before release()'
             )
         own = [guard for guard, acquirer in guards if acquirer == owner]
         return own[-1] if own else guards[0][0]

@@ -187,8 +187,16 @@ impl Calls {
             return Ok(());
         };
         // Closing the client ends the watches, and so this wait.
-        let started = self.start_watches(Operation::plain("watch"), newest, now() + self.timeout);
-        started.await
+        let deadline = now() + self.timeout;
+        let Err(error) = self
+            .start_watches(Operation::plain("watch"), newest, deadline)
+            .await
+        else {
+            return Ok(());
+        };
+        // Whatever has rejected the read also ends the watch, whose reader gets that error.
+        let ended = tokio::time::timeout_at(deadline.into(), self.watch_starts.wait(newest));
+        ended.await.map_err(|_| error)
     }
 
     /// Returns when all watches up to `newest` have a start revision.

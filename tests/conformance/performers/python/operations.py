@@ -4,7 +4,6 @@ returns, a call for asyncio when it was awaited."""
 from __future__ import annotations
 
 import asyncio
-import gc
 import inspect
 import math
 import time
@@ -38,7 +37,7 @@ class Operations:
             "open.balancer": ("__init__", "balancer"),
             "range.max_create_revision": ("range", "max_create_revision"),
         }
-        return [
+        return ["drop"] + [
             name
             for name, (method, option) in options.items()
             if option not in inspect.signature(getattr(self._client_class, method)).parameters
@@ -570,16 +569,6 @@ class Operations:
         revision = arguments.number("revision")
         arguments.end()
         await done(client.compact(revision))
-        return Fields()
-
-    # Letting go
-
-    async def drop(self, arguments: Arguments) -> Fields:
-        name = arguments.needed_text("handle")
-        arguments.end()
-        self._thing(name)
-        del self._things[name]
-        gc.collect()
         return Fields()
 
 

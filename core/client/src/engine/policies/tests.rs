@@ -85,7 +85,7 @@ fn an_unreadable_policy_leaves_the_last_good_one_and_opens_nothing() {
 }
 
 #[test]
-fn admit_opens_without_a_policy_only_when_no_server_is_reachable_in_time() {
+fn a_policy_is_unknown_only_when_no_server_is_reachable_in_time() {
     let start = Instant::now();
     let mut policies = watching(start);
     policies.advance(start, Contact::Failed);
@@ -94,7 +94,7 @@ fn admit_opens_without_a_policy_only_when_no_server_is_reachable_in_time() {
     assert_eq!(policies.readiness(&shop()), Readiness::Pending);
     policies.take_changed();
     policies.advance(start + 2 * TIMEOUT, Contact::Failed);
-    assert_eq!(policies.readiness(&shop()), Readiness::Ready);
+    assert_eq!(policies.readiness(&shop()), Readiness::Unknown);
     assert!(policies.take_changed().contains(&shop()));
 
     let denial = Error::new(ErrorCode::PermissionDenied, "no");
