@@ -91,6 +91,7 @@ def _checkout_environment(directory: Path, addresses: Addresses) -> dict[str, st
         for name, value in os.environ.items()
         if not re.match(r"QUORATE_|ETCD|.*_proxy$", name, re.IGNORECASE)
     }
+    environment["QUORATE_CACHE_DIR"] = "off"
     environment["PATH"] = f"{tools}:{Path(sys.executable).parent}:{os.environ['PATH']}"
     (directory / "node_modules").mkdir()
     for package in [ROOT / "bindings/node", *ROOT.glob("bindings/node/node_modules/*")]:

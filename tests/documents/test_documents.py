@@ -128,7 +128,7 @@ def test_a_secret_reaches_programs_and_nothing_else(server, tmp_path, monkeypatc
     texts += [rejected.stdout, rejected.stderr, cli(server, "audit").stdout, server.output()]
     assert "hunter" not in "".join(texts)
     files = [file for root in (tmp_path, server.data) for file in root.rglob("*") if file.is_file()]
-    assert any(file.suffix == ".config" for file in files)
+    assert not any(file.suffix == ".config" for file in files)
     assert [file for file in files if b"hunter" in file.read_bytes()] == []
 
 

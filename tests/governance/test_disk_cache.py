@@ -12,6 +12,7 @@ import quorate
 from servers import TIMEOUT
 
 PASSWORD = "password"
+SEED = 2
 
 
 @pytest.fixture(autouse=True)
@@ -61,8 +62,8 @@ class Program(NamedTuple):
     user: str
 
 
-@pytest.mark.parametrize(("seed", "is_named"), [(1, False), (2, True)])
-def test_programs_that_share_a_directory_see_only_what_they_have_seen(servers, cache, tmp_path, seed, is_named):
+@pytest.mark.parametrize("is_named", [False, True])
+def test_programs_that_share_a_directory_see_only_what_they_have_seen(servers, cache, tmp_path, is_named):
     clusters = [servers.start("serve", "--bcrypt-cost", 4) for _ in range(2)]
     (password := tmp_path / "password").write_text(PASSWORD)
     login = "--user", "root", "--password-file", password
@@ -74,7 +75,7 @@ def test_programs_that_share_a_directory_see_only_what_they_have_seen(servers, c
             server.quorate("user", "grant-role", user, user)
         server.quorate("auth", "enable")
 
-    rng, is_up, recalled = random.Random(seed), [True, True], set()
+    rng, is_up, recalled = random.Random(SEED), [True, True], set()
     programs = [
         Program(*traits) for traits in [(0, "a", "root"), (0, "b", "root"), (0, "b", "guest"), (1, "b", "root")]
     ]

@@ -18,4 +18,12 @@ class Step:
 
 STEPS = [
     Step("docs/guides/consul-clients.md", " --protocol-rules exact", "", "Remove `--protocol-rules`"),
+    Step("docs/guides/admission.md", "callers:\n", "callers:\n  verified: false\n", "Add `verified: false`"),
+    # The example reads one cluster's cache with another's endpoints.
+    Step("docs/guides/discovery.md", '"127.0.0.1:2479"]', '"127.0.0.1:2379"]', "with the endpoints"),
+    Step("docs/guides/discovery.md", "snapshot 10.0.0.5", "live 10.0.0.5", "with the endpoints"),
+    Step("docs/operations/backup-and-restore.md", "save survivor.db", "save survivor.db --stale", "save --stale"),
+    Step("docs/operations/standby.md", " --at-revision 1000000003", "", "raise the revision"),
+    Step("docs/operations/standby.md", "to revision 1000000003", "to revision ...", "raise the revision"),
+    Step("docs/operations/standby.md", "at revision 1000000003", "at revision ...", "raise the revision"),
 ]

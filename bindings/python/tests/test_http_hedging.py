@@ -242,7 +242,7 @@ def test_blocking_attempts_run_in_the_callers_context(provide, client, server, n
     answer(route, 1)
     variable.set("own")
     with quorate.call_context(lane="blue"):
-        route.library.session.put(route.url, extensions={"trace": trace})
+        route.library.session.get(route.url, extensions={"trace": trace})
     no_thread_is_left()
     assert seen == ["own"] * 2 and [request.header("baggage") for request in route.requests] == ["lane=blue"] * 2
 

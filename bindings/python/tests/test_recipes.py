@@ -69,7 +69,7 @@ def test_a_dropped_claim_warns_and_returns_its_item(client, name):
     queue = client.queue(name, ttl=600)
     queue.put("job")
     with pytest.warns(quorate.DroppedHandleWarning, match="returned to its queue") as caught:
-        queue.claim()
+        queue.claim(keep=False)
     assert caught[0].filename == __file__
     assert queue.claim().deliveries == 2
     assert counts(queue) == (0, 1)
@@ -172,7 +172,7 @@ def test_a_job_that_is_a_generator_or_releases_its_run_is_not_done(server, clien
 
 def test_messages_about_a_held_barrier_do_not_call_it_a_lock(server, client, name):
     with pytest.warns(quorate.DroppedHandleWarning, match="the barrier was removed"):
-        client.barrier(f"{name}-dropped").hold()
+        client.barrier(f"{name}-dropped").hold(keep=False)
 
     async def main():
         async with AsyncClient(server.client) as other, other.barrier(name).hold():

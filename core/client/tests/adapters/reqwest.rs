@@ -274,8 +274,7 @@ async fn a_host_matches_one_service_in_any_letter_case() {
         }
     }
     server.kill();
-    let (_bound, dead) = dead_address();
-    let builder = || quorate::Client::builder().endpoints([&*dead]);
+    let builder = || server.builder();
     let fallback = vec![Instance::new(&*orders.address)];
     for builder in [
         builder().cache_dir(offline.path()),

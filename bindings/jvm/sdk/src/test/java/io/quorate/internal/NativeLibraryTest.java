@@ -62,7 +62,7 @@ class NativeLibraryTest {
     RawClient client =
         new RawClient(
             new RawOptions(
-                endpoints, List.of(), none, null, null, false, false, none, none, Map.of()));
+                endpoints, List.of(), none, null, null, false, false, false, none, none, Map.of()));
     byte[] call = new CallBytes().service("nobody").toArray();
     NativeException.Failed failed =
         assertThrows(NativeException.Failed.class, () -> Jni.pick(client.number(), call));

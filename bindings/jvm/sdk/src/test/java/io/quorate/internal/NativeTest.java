@@ -36,7 +36,8 @@ class NativeTest {
     client =
         new RawClient(
             new RawOptions(
-                endpoints, List.of(), none, TIMEOUT, null, false, false, balancer, none, Map.of()));
+                endpoints, List.of(), none, TIMEOUT, null, false, false, false, balancer, none,
+                Map.of()));
   }
 
   @AfterAll
