@@ -103,7 +103,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     )
     call = Api(server)
     call("logIn", {"user": "root", "password": PASSWORD})
-    call.each("logOut", "getMe", "getReference", "getPolicySchema", "getSso")
+    call.each("getMe", "getReference", "getPolicySchema", "getSso")
     as_root(server, "sso", "map", "dev", "root")
     call("finishSso", grant_of(call("beginSso", {"redirect_uri": REDIRECT})))
 
@@ -161,7 +161,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
 
     call.each("addUser", "addRole", "setPassword", "grantRole", "setKeyRights", "setServiceRights")
     call.each("listUsers", "listRoles", "getUser", "getRole", "revokeRole", "deleteRole", "deleteUser")
-    call("listAuditRecords")
+    call.each("listAuditRecords", "logOut")
     assert OPERATIONS.keys() - call.called == {"followService"}
 
 

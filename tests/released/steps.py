@@ -19,6 +19,7 @@ class Step:
 STEPS = [
     Step("docs/guides/consul-clients.md", " --protocol-rules exact", "", "Remove `--protocol-rules`"),
     Step("docs/guides/admission.md", "callers:\n", "callers:\n  verified: false\n", "Add `verified: false`"),
+    Step("docs/guides/envoy-sidecar.md", "callers: {", "callers: {verified: false, ", "Add `verified: false`"),
     # The example reads one cluster's cache with another's endpoints.
     Step("docs/guides/discovery.md", '"127.0.0.1:2479"]', '"127.0.0.1:2379"]', "with the endpoints"),
     Step("docs/guides/discovery.md", "snapshot 10.0.0.5", "live 10.0.0.5", "with the endpoints"),

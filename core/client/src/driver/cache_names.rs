@@ -21,7 +21,7 @@ const HASH_DIGITS: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FileName {
     pub(super) own: String,
-    /// Its name up to release 0.5.0, which is read until the file has been written under its own.
+    /// The name up to release 0.5.0, which is read until the file has been written under its own.
     pub(super) former: String,
 }
 

@@ -46,9 +46,7 @@ Examples:
   quorate mirror --from etcd-1:2379,etcd-2:2379 --to quorate-1:2379
       Copy the keys and leases of etcd, and follow its changes until interrupted
   quorate mirror --from east:2379 --from-credentials east.pem --to west:2379 --to-credentials west.pem
-      Keep a standby of a Quorate cluster, with its overrides, persistent instances, policies and gateways
-  quorate mirror --from etcd-1:2379 --to quorate-1:2379 --once
-      Catch up, and exit
+      Keep a standby of a Quorate cluster, with its policies and other records
   quorate mirror --from etcd-1:2379 --to quorate-1:2379 --verify
       List every difference; exits with 1 if there is one
 
