@@ -50,6 +50,7 @@ export class Hook {
     // `endpoints`, so a client of this thread that names it is redirected.
     for (const name of Object.keys(process.env)) if (REAL.test(name)) delete process.env[name];
     process.env.QUORATE_ENDPOINTS = `http://${server}`;
+    process.env.QUORATE_CACHE_DIR = 'off';
     Reflect.set(globalThis, Symbol.for('quorate.testing'), this);
   }
 

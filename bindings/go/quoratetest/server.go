@@ -170,6 +170,7 @@ func (s *Server) Open(t testing.TB, options *quorate.Options) *quorate.Client {
 		o = *options
 	}
 	o.Endpoints, o.BackupEndpoints = []string{s.Endpoint}, nil
+	o.CacheDir = cmp.Or(o.CacheDir, "off")
 	for _, option := range []*string{
 		&o.TLSCA, &o.TLSCert, &o.TLSKey, &o.TLSServerName, &o.Credentials, &o.BackupCredentials,
 		&o.User, (*string)(&o.Password), &o.PasswordFile, (*string)(&o.Token),

@@ -41,7 +41,7 @@ class Hook:
         # For child processes.
         for name in [name for name in os.environ if name.startswith(_REAL)]:
             del os.environ[name]
-        os.environ["QUORATE_ENDPOINTS"] = relay
+        os.environ.update(QUORATE_ENDPOINTS=relay, QUORATE_CACHE_DIR="off")
         _testing.hook = self
 
     def redirect(self, servers: list[str], namespace: str | None) -> tuple[str, str] | None:

@@ -196,6 +196,29 @@ mod tests {
         assert_eq!(renewed.view(&web), all[3].view(&web));
     }
 
+    /// With another name, a program that is upgraded during an outage would lack its cache.
+    #[test]
+    fn the_names_do_not_change_unnoticed() {
+        let builder = Client::builder().endpoints(["b:1", "a:1"]);
+        let mut names = names(builder.selector("web", "zone=a"), jwt(r#"{"sub": "ann"}"#));
+        let account = format!("\0{}\0", rustix::process::geteuid().as_raw());
+        names.scope = names.scope.replace(&account, "\x001000\0");
+        let web = ServiceKey::new("", "web").unwrap();
+        let files = [
+            names.view(&web),
+            names.policy(&web),
+            names.config("app/", true, false),
+        ];
+        assert_eq!(
+            files.map(|file| file.own),
+            [
+                "default.web-702de04dc49c48aab31702e09faf8d8a.view",
+                "default.web-1b51ac632f3f09787a573f7ccbceb384.policy",
+                "app-3d2e97f0ed93ffcf708ad494209ad3dc.config"
+            ]
+        );
+    }
+
     #[test]
     fn a_certificate_counts_by_its_names() {
         let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
