@@ -57,7 +57,6 @@ func (v Verdict) native() C.quorate_verdict_t {
 // Finish is like [Pick.ReportWith], for an adapter. It also reports the response's status, a refusal, and the
 // attempt's trace if its traceparent header is sampled. A latency of 0 is the time since the pick.
 func (p *Pick) Finish(verdict Verdict, latency time.Duration, traceparent string) error {
-	p.forgetRepeat()
 	microseconds := C.int64_t(-1)
 	if latency > 0 {
 		microseconds = C.int64_t(latency.Microseconds())

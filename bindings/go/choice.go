@@ -166,7 +166,7 @@ type CallProgress struct {
 }
 
 // ShouldRetry reports whether the rules of this pick allow a retry after outcome, as the adapters decide it.
-// Before the retry, pick with the tried ids excluded, and check [Service.MayRetry].
+// Before the retry, pick with the tried ids excluded, and check that pick's [Pick.MayRetry].
 func (p *Pick) ShouldRetry(outcome Outcome, progress CallProgress) bool {
 	defer runtime.KeepAlive(p.choice.description)
 	count := func(n int) C.uint32_t { return C.uint32_t(min(max(n, 0), math.MaxInt32)) }

@@ -18,8 +18,6 @@ type Client struct {
 	events *eventLoop
 	// The services that were picked from recently, by name.
 	services sync.Map
-	// Each *holding of a held guard, with the function that has a close release it.
-	guards sync.Map
 
 	closing  atomic.Bool
 	closed   chan struct{}
@@ -88,26 +86,20 @@ func (c *Client) ConnectionState() ConnectionState {
 
 // Close deregisters the client's instances, revokes its leases and ends its streams.
 // It waits for the servers for at most the request timeout. Waiting and later calls fail with
-// [ErrClosed]. Closing again only releases the guards of its own caller.
+// [ErrClosed].
 //
-// Every lock, leadership, claim and run is lost. It is also released if only the calling goroutine
-// has acquired and used it, and the cancel function of each of its contexts has been called.
-// Otherwise work may still run under it: it passes on when the program releases it, which fails with
-// [ErrLockLost], or after its TTL.
+// Every lock, leadership, claim and run is lost. Work may still run under it, so it passes on when
+// the program releases it, which fails with [ErrLockLost], or after its TTL.
 func (c *Client) Close() error { return c.Shutdown(context.Background()) }
 
 // Shutdown is [Client.Close], but stops waiting when the context ends. The client then continues
 // to close in the background.
 func (c *Client) Shutdown(ctx context.Context) error {
-	hasGuards, done := c.markOwnGuards(), c.closed
 	if !c.closing.Swap(true) {
 		go c.close()
-	} else if hasGuards {
-		done = make(chan struct{})
-		go c.closeAgain(done)
 	}
 	select {
-	case <-done:
+	case <-c.closed:
 		return c.closeErr
 	case <-ctx.Done():
 		return contextError(ctx)
@@ -121,15 +113,4 @@ func (c *Client) close() {
 	c.events.stop()
 	logs.release()
 	close(c.closed)
-}
-
-// closeAgain releases the guards that were marked after the first close had begun, and then closes done.
-func (c *Client) closeAgain(done chan<- struct{}) {
-	// The event loop may have stopped, so this call blocks. The library bounds it. Without a timeout or a
-	// cancel handle, it fails only where the first close does.
-	_ = invoke(func(k *call) C.quorate_code_t {
-		return C.quorate_client_close(c.handle.in(k), k.timeout, k.cancel, k.err)
-	})
-	<-c.closed
-	close(done)
 }

@@ -8,6 +8,7 @@ import "C"
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"unsafe"
 )
 
@@ -82,25 +83,37 @@ func (e *Election) Run(ctx context.Context, value []byte, job func(context.Conte
 			e.options.native(k, limits), k.cancel, leaderJob, userData, k.err)
 		return result
 	}
-	var lastCode C.int32_t
-	var lastErr error
+	// An abandoned job may return at any time, but it has lost its leadership.
+	var last atomic.Pointer[error]
 	err = runLoop(ctx, loop, func(t turn) C.int32_t {
 		lent := lentHandle(t.leadership)
 		defer lent.loan.end()
 		l, err := e.newLeadership(lent)
-		if lastCode, lastErr = C.QUORATE_CLOSED, err; err == nil {
-			lastCode, lastErr = l.runJob(ctx, func(ctx context.Context) error { return job(ctx, l) })
+		code := C.int32_t(C.QUORATE_CLOSED)
+		if err == nil {
+			code, err = l.runJob(ctx, func(ctx context.Context) error { return job(ctx, l) })
 		}
-		return lastCode
+		if !C.quorate_leadership_is_lost(t.leadership) {
+			last.Store(&err)
+		}
+		return code
 	})
-	switch {
+	switch failed := last.Load(); {
 	case ctx.Err() != nil && (err == nil || errors.Is(err, ErrCancelled)):
 		return contextError(ctx)
-	case err != nil && lastErr != nil && (C.int32_t(result) == lastCode || result == C.QUORATE_FAILED_PRECONDITION && lastCode == ownFailure):
+	case err != nil && failed != nil && *failed != nil && C.int32_t(result) == codeOfRun(*failed):
 		// The library repeats only the code of the job's error.
-		return lastErr
+		return *failed
 	}
 	return err
+}
+
+// codeOfRun is the result of quorate_run_as_leader after a job with this error.
+func codeOfRun(err error) C.int32_t {
+	if code := jobCode(err); code != ownFailure {
+		return code
+	}
+	return C.QUORATE_FAILED_PRECONDITION
 }
 
 func (e *Election) newLeadership(held *handle[*C.quorate_leadership_t]) (l *Leadership, err error) {
@@ -161,9 +174,8 @@ type Leadership struct {
 }
 
 var leadershipType = holdingType[*C.quorate_leadership_t]{
-	free:           func(p *C.quorate_leadership_t) { C.quorate_leadership_abandon(&p) },
-	releaseAtClose: func(p *C.quorate_leadership_t) { C.quorate_leadership_release_at_close(p) },
-	isLost:         func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
+	free:   func(p *C.quorate_leadership_t) { C.quorate_leadership_abandon(&p) },
+	isLost: func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
 	notify: func(k *call, p *C.quorate_leadership_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
 		return C.quorate_leadership_notify(p, queue, userData, watch, k.err)
 	},
@@ -172,7 +184,6 @@ var leadershipType = holdingType[*C.quorate_leadership_t]{
 // Proclaim changes the value that observers see. It fails with [ErrLockLost] after leadership has
 // ended.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
-	l.recordUse()
 	return l.client.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_leadership_proclaim(l.handle.in(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
 	})

@@ -30,13 +30,11 @@ func (g *grant) Token() int64 { return g.token }
 // Put is [Client.Put], but fails with [ErrLockLost] and writes nothing after a loss or a release.
 // The server checks that in the same transaction.
 func (g *grant) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
-	g.recordUse()
 	return g.client.put(ctx, key, value, options, g.put)
 }
 
 // Txn is [Client.Txn], fenced like Put.
 func (g *grant) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
-	g.recordUse()
 	return g.client.commit(ctx, txn, g.commit)
 }
 

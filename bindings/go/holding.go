@@ -33,7 +33,6 @@ func (o HoldOptions) native(k *call, limits *supervision) *C.quorate_hold_option
 // holding tracks a lock, leadership or lease until it is lost or released. Until then, the client's
 // event loop keeps it reachable, and so keeps the garbage collector from freeing its handle.
 type holding struct {
-	ownership
 	client      *Client
 	lost        chan struct{}
 	markLost    func()
@@ -51,8 +50,6 @@ type holdingType[P any] struct {
 	free   func(P)
 	isLost func(P) C.bool
 	notify func(k *call, held P, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t
-	// releaseAtClose is nil for a lease, which every close revokes.
-	releaseAtClose func(P)
 }
 
 func (t holdingType[P]) own(held P) *handle[P] { return newHandle(held, t.free) }
@@ -65,15 +62,7 @@ func (t holdingType[P]) track(c *Client, held *handle[P], loss *Error) (*holding
 		held.use(func(p P) { isLost = bool(t.isLost(p)) })
 		return isLost
 	}
-	if t.releaseAtClose != nil {
-		h.acquirer = currentGoroutine()
-		c.guards.Store(h, func() { held.use(t.releaseAtClose) })
-	}
 	h.markLost = sync.OnceFunc(func() {
-		// After another goroutine's close, the owner's close can still release the guard.
-		if !c.closing.Load() {
-			c.guards.Delete(h)
-		}
 		h.end(loss)
 		close(h.lost)
 	})
@@ -88,7 +77,6 @@ func (t holdingType[P]) track(c *Client, held *handle[P], loss *Error) (*holding
 // IsLost reports whether it was lost: it could not be renewed in time, another client ended it, or
 // its own client was closed. False is only a snapshot, so protect writes with a fencing token.
 func (h *holding) IsLost() bool {
-	h.recordUse()
 	if h.checkLost() {
 		h.markLost()
 	}
@@ -102,7 +90,6 @@ func (h *holding) IsLost() bool {
 
 // Lost returns a channel that is closed on a loss. A release does not close it.
 func (h *holding) Lost() <-chan struct{} {
-	h.recordUse()
 	return h.lost
 }
 
@@ -116,12 +103,10 @@ func (h *holding) Context(parent context.Context) (ctx context.Context, cancel c
 		propagate()
 	}
 	stop := context.AfterFunc(h.ended, propagate)
-	h.contexts.Add(1)
-	return ctx, sync.OnceFunc(func() {
-		h.contexts.Add(-1)
+	return ctx, func() {
 		stop()
 		cancelWith(nil)
-	})
+	}
 }
 
 // release awaits a call that ends the hold, whatever its result, unless an argument is invalid.
@@ -132,12 +117,12 @@ func (h *holding) release(ctx context.Context, f func(k *call) C.quorate_code_t)
 		called = true
 		code := f(k)
 		if accepted = code != C.QUORATE_INVALID_ARGUMENT; accepted {
-			h.untrack()
+			h.unsubscribe()
 		}
 		return code
 	}
 	err := h.client.awaitRelease(ctx, begin)
-	if !called && h.acquirer != "" {
+	if !called {
 		// The client is closed and has no event loop, but the guard may be waiting for the end of its work.
 		// The library bounds this blocking call.
 		err = invoke(begin)
@@ -149,14 +134,9 @@ func (h *holding) release(ctx context.Context, f func(k *call) C.quorate_code_t)
 	return err
 }
 
-func (h *holding) untrack() {
-	h.unsubscribe()
-	h.client.guards.Delete(h)
-}
-
 // finish ends the contexts and the tracking of a hold whose work is over.
 func (h *holding) finish() {
-	h.untrack()
+	h.unsubscribe()
 	h.end(nil)
 	if h.afterRelease != nil {
 		h.afterRelease()

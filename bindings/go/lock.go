@@ -18,9 +18,8 @@ type guard struct {
 }
 
 var guardType = holdingType[*C.quorate_lock_t]{
-	free:           func(p *C.quorate_lock_t) { C.quorate_lock_abandon(&p) },
-	releaseAtClose: func(p *C.quorate_lock_t) { C.quorate_lock_release_at_close(p) },
-	isLost:         func(p *C.quorate_lock_t) C.bool { return C.quorate_lock_is_lost(p) },
+	free:   func(p *C.quorate_lock_t) { C.quorate_lock_abandon(&p) },
+	isLost: func(p *C.quorate_lock_t) C.bool { return C.quorate_lock_is_lost(p) },
 	notify: func(k *call, p *C.quorate_lock_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
 		return C.quorate_lock_notify(p, queue, userData, watch, k.err)
 	},

@@ -60,8 +60,6 @@ type Pick struct {
 	service *Service
 	ticket  C.uint64_t
 	choice  *choice
-	// The goroutine that picked, if the instance is one that it excluded.
-	repeater string
 }
 
 // Pick chooses an instance of a service from memory, without waiting. It subscribes to a service that is new to the
@@ -96,10 +94,7 @@ func (s *Service) pick(into *Pick, options *PickOptions) (_ *Pick, err error) {
 	if picked.error != nil {
 		return nil, takeError(picked.error)
 	}
-	if into, err = s.picked(into, picked.ticket, picked.choice); err == nil && options != nil {
-		into.noteRepeat(options.Exclude)
-	}
-	return into, err
+	return s.picked(into, picked.ticket, picked.choice)
 }
 
 func (s *Service) picked(into *Pick, ticket, number C.uint64_t) (_ *Pick, err error) {
@@ -135,6 +130,13 @@ func (s *Service) pickWith(o *PickOptions) (picked C.picked_t, err error) {
 	return picked, err
 }
 
+// MayRetry reports whether to make a retry with this pick: its instance is not an excluded one, and the service's
+// retry budget allows it. It takes the retry from that budget if so.
+func (p *Pick) MayRetry() bool {
+	defer runtime.KeepAlive(p.service.handle)
+	return bool(C.quorate_ticket_may_retry(p.service.handle.ptr, p.ticket))
+}
+
 // ReportOptions are the details of an outcome.
 type ReportOptions struct {
 	// Latency is how long the call took. The default is the time since the pick. For a pick that was not used,
@@ -166,7 +168,6 @@ func (p *Pick) ReportWith(outcome Outcome, options ReportOptions) error {
 	if options.RetryAfter > 0 {
 		retryAfter = milliseconds(options.RetryAfter)
 	}
-	p.forgetRepeat()
 	failure := C.report(p.service.address(), p.ticket, number, latency, retryAfter)
 	runtime.KeepAlive(p.service.handle)
 	if failure != nil {

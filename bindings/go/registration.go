@@ -54,7 +54,6 @@ func (c *Client) Register(ctx context.Context, service, address string, options 
 // the fencing token under quorate.leader.token. It fails with [ErrLockLost] if the leadership has ended.
 func (l *Leadership) Register(ctx context.Context, service, address string, options *InstanceOptions) (*Registration, error) {
 	var made *C.quorate_registration_t
-	l.recordUse()
 	err := l.client.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_leadership_register(l.handle.in(k), k.text(service), k.text(address), options.native(k), k.timeout, k.cancel, pin(k, &made), k.err)
 	})

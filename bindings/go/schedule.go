@@ -20,7 +20,7 @@ type ScheduleOptions struct {
 	Grace *time.Duration
 	// Overlap lets up to 8 runs go on at once. Otherwise a time that comes during a run counts as missed.
 	Overlap bool
-	// TTL is how long after this program's death another replica takes over. The default is 10 s.
+	// TTL is how long after this program's death another replica takes over. The default is 60 s.
 	TTL time.Duration
 	// Limits end a run that hangs.
 	Limits *HoldLimits

@@ -82,20 +82,14 @@ func (s *Service) View() *View {
 }
 
 // MayRetry reports whether the service's retry budget allows one more retry, and takes it from the budget if so.
-// It is also false right after the calling goroutine has picked an instance that it excluded: no untried one is left.
+// Prefer [Pick.MayRetry], which also ends a call that has no untried instance left.
 func (s *Service) MayRetry() bool {
-	if takeRepeat() {
-		return false
-	}
 	defer runtime.KeepAlive(s.handle)
 	return bool(C.quorate_service_may_retry(s.handle.ptr))
 }
 
 // MayRetry is like [Service.MayRetry]. A service that the client is not subscribed to has no budget.
 func (c *Client) MayRetry(service string) bool {
-	if takeRepeat() {
-		return false
-	}
 	var allowed C.bool
 	// An invalid name leaves it false.
 	_ = invoke(func(k *call) C.quorate_code_t {

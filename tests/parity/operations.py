@@ -164,6 +164,7 @@ GROUPS: dict[str, list[Row]] = {
             row(f"picked.{name}", f"Pick::{name}", f"Pick.{name}", f"Pick.{node or name}", f"quorate_pick_{c or name}")
             for name, node, c in (("route", "", ""), ("subset", "", ""), ("lane", "", ""), ("fallback", "", ""), ("timeout", "timeoutMs", "timeout_ms"), ("try_timeout", "tryTimeoutMs", "try_timeout_ms"), ("attempts", "", ""), ("retry_on", "retryOn", ""))
         ),
+        row("picked.may_retry", "Pick::may_retry", "Pick.may_retry", "Pick.mayRetry", "quorate_pick_may_retry"),
         row("picked.should_retry", "Pick::rules", IN_ADAPTERS, IN_ADAPTERS, "quorate_pick_should_retry"),
         row("admit", "Client::admit", "Client.admit", "Client.admit", "quorate_admit_or_refuse"),
         *(

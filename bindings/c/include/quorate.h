@@ -2439,7 +2439,7 @@ typedef struct quorate_schedule_options_t {
    */
   int64_t overlap;
   /**
-   * How long after this program's death another replica takes over. Default: 10000.
+   * How long after this program's death another replica takes over. Default: 60000.
    */
   int64_t ttl_ms;
   /**
@@ -2962,10 +2962,8 @@ int32_t quorate_client_connection_state(const struct quorate_client_t *client);
  * its handles return QUORATE_CLOSED. The handles still have to be freed, in any order. If the time is
  * up or the call is cancelled the client goes on closing in the background.
  *
- * Every lock and leadership is lost. It is also released if a blocking call acquired it, and all other
- * threads that acquired it, checked or awaited its loss, or wrote through it have ended. Otherwise work
- * may still run under it: it passes on when it is unlocked (with QUORATE_LOCK_LOST) or freed, or after
- * its TTL.
+ * Every lock and leadership is lost. Work may still run under it, so it passes on when it is unlocked
+ * (with QUORATE_LOCK_LOST) or freed, or after its TTL; but see quorate_lock_release_at_close().
  *
  * Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_FORKED.
  */
@@ -3598,8 +3596,8 @@ quorate_code_t quorate_compact(const struct quorate_client_t *client,
                                struct quorate_error_t **error);
 
 /**
- * Calls `job` with `user_data` on this thread whenever this program becomes the leader, also after
- * outages; others then see `value`. `options` may be NULL.
+ * Calls `job` with `user_data` whenever this program becomes the leader, also after outages; others then
+ * see `value`. `options` may be NULL. The job runs on this thread, or with a longest hold on another.
  *
  * The job must return once its leadership is lost. While a server has the lease, no other leader starts
  * before that. The next campaign then begins, as it does if an outage has caused the job's failure.
@@ -3990,8 +3988,7 @@ void quorate_lock_set_scoped(const struct quorate_lock_t *lock);
 
 /**
  * Declares that the lock's work will have ended when its client is closed or the process has run its
- * exit handlers. Both then release it, whichever threads or operations have used it. Does nothing with
- * NULL.
+ * exit handlers. Both then release it. Does nothing with NULL.
  */
 void quorate_lock_release_at_close(const struct quorate_lock_t *lock);
 
@@ -4045,7 +4042,7 @@ void quorate_partitions_free(struct quorate_partitions_t **group);
  * Firing `cancel` hands all partitions over, and the call returns QUORATE_OK when all jobs have returned.
  *
  * Errors: QUORATE_CONFLICT if the group has another count; QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT,
- * QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED.
+ * QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED as quorate_work_queue_run().
  */
 quorate_code_t quorate_partitions_run(const struct quorate_partitions_t *group,
                                       struct quorate_cancel_t *cancel,
@@ -4256,12 +4253,15 @@ quorate_code_t quorate_pick_report_refused(struct quorate_pick_t *pick,
 void quorate_pick_free(struct quorate_pick_t **pick);
 
 /**
+ * Whether to make a retry with this pick: its instance is not an excluded one, and the service's retry
+ * budget allows it. Takes the retry out of that budget if so. False once the pick is reported.
+ */
+bool quorate_pick_may_retry(const struct quorate_pick_t *pick);
+
+/**
  * Whether the service can afford one more retry; takes it out of the budget if so. A service that
  * is not followed cannot, nor can anything with wrong arguments.
- *
- * Also false if this thread's latest quorate_pick_t has an instance that it was to exclude, and
- * the thread has reported no pick since: the call has no untried instance left. To retry at the
- * same instance, ask before the pick.
+ * Prefer quorate_pick_may_retry(), which also ends a call that has no untried instance left.
  */
 bool quorate_may_retry(const struct quorate_client_t *client, const char *service);
 
@@ -4664,7 +4664,7 @@ int32_t quorate_pick_retry_on(const struct quorate_pick_t *pick);
  * adapters of the other SDKs decide it. `attempts_made` includes the first, `elapsed_ms` counts
  * from the start of the first, and `idempotent` says whether the call may safely run twice. Before
  * retrying, report the attempt, pick again with the tried ids excluded, and then check
- * quorate_may_retry() on the same thread, which ends the call when no untried instance is left.
+ * quorate_pick_may_retry() of that pick, which ends the call when no untried instance is left.
  * False with wrong arguments. For libcurl, quorate_curl.h does all that.
  */
 bool quorate_pick_should_retry(const struct quorate_pick_t *pick,
@@ -4697,8 +4697,9 @@ int64_t quorate_pick_attempt_timeout_ms(const struct quorate_pick_t *pick,
 void quorate_work_run_options_init(struct quorate_work_run_options_t *options, size_t struct_size);
 
 /**
- * Calls `job` with `user_data` for each item, through any outage. `options` may be NULL. The job runs on
- * this thread and, for a `concurrency` above 1, on further ones that inherit its signal mask.
+ * Calls `job` with `user_data` for each item, through any outage. `options` may be NULL. With a
+ * `concurrency` of 1 and no longest hold, the job runs on this thread; otherwise on others that inherit its
+ * signal mask.
  *
  * QUORATE_OK acknowledges the item. Another code is logged and becomes the item's `last_error` (see
  * quorate_job_set_error()), and the item returns after its retry delay. The job may also acknowledge
@@ -4707,7 +4708,8 @@ void quorate_work_run_options_init(struct quorate_work_run_options_t *options, s
  * Firing `cancel` stops the call: the items in hand are finished, and it returns QUORATE_OK.
  *
  * Errors: QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT, QUORATE_CONFLICT, QUORATE_UNAUTHENTICATED,
- * QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED if a thread cannot be started.
+ * QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED if a thread cannot be started, or if more than 16
+ * jobs run on past their longest hold. Those still use `user_data`, so end the process then.
  */
 quorate_code_t quorate_work_queue_run(const struct quorate_work_queue_t *queue,
                                       const struct quorate_work_run_options_t *options,
@@ -4724,7 +4726,7 @@ void quorate_schedule_options_init(struct quorate_schedule_options_t *options, s
 /**
  * Calls `job` with `user_data` for each scheduled time that falls to this replica, through any outage.
  * `when` is a cron expression of five fields, or of six with seconds first; or a period such as `15m`.
- * `options` may be NULL. The job runs on this thread and, with `overlap`, on further ones.
+ * `options` may be NULL. The job runs on this thread, or with `overlap` or a longest hold on others.
  *
  * A code other than QUORATE_OK is logged and recorded (see quorate_job_set_error()), and the time is not
  * repeated. A run starts again if it is lost, or if an outage has caused its failure.
@@ -4845,6 +4847,11 @@ quorate_code_t quorate_ticket_report(const struct quorate_service_t *service,
                                      int64_t latency_us,
                                      int64_t retry_after_ms,
                                      struct quorate_error_t **error);
+
+/**
+ * quorate_pick_may_retry() for a ticket. False if the ticket is not open.
+ */
+bool quorate_ticket_may_retry(const struct quorate_service_t *service, uint64_t ticket);
 
 /**
  * Makes a transaction without conditions, which always does what is under QUORATE_THEN. Free it

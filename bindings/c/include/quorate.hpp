@@ -521,6 +521,8 @@ class Pick {
     }
     return outcomes;
   }
+  /* See quorate_pick_may_retry(). */
+  bool may_retry() const noexcept { return quorate_pick_may_retry(handle_.get()); }
   /* See quorate_pick_should_retry(). */
   bool should_retry(quorate_outcome_t outcome, std::uint32_t attempts_made, milliseconds elapsed,
                     bool idempotent) const noexcept {

@@ -8,7 +8,6 @@ use crate::client::{client, quorate_client_t};
 use crate::error::{entry, quorate_code_t, quorate_error_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
 use crate::operation::{begin_and_complete, complete};
-use crate::ownership::acquirer;
 
 /// Sets a barrier until the hold is unlocked, freed or lost, so the barrier does not outlive this
 /// program. `options` may be NULL. Free the hold with quorate_lock_free().
@@ -32,9 +31,8 @@ pub unsafe extern "C" fn quorate_barrier_hold(
             let barrier = self::client(client)?.barrier(text(name, "name")?);
             let ttl = lock::ttl(options)?;
             let work = async move { barrier.hold(ttl).await };
-            let worker = acquirer(cancel);
             complete(work, timeout_ms, cancel, |guard| {
-                place.put(lock::handle(guard, Kind::Lock, worker));
+                place.put(lock::handle(guard, Kind::Lock));
             })
         })
     }
@@ -133,13 +131,8 @@ pub unsafe extern "C" fn quorate_double_barrier_enter(
                 barrier = barrier.timeout(timeout);
             }
             let work = async move { barrier.enter().await };
-            let worker = acquirer(cancel);
             complete(work, -1, cancel, |entered| {
-                place.put(lock::handle(
-                    entered.into_guard(),
-                    Kind::Participant,
-                    worker,
-                ));
+                place.put(lock::handle(entered.into_guard(), Kind::Participant));
             })
         })
     }

@@ -14,7 +14,6 @@ use quorate_bridge::wait::timed_out;
 use quorate_bridge::{Inherited, wait};
 use tokio::io::Interest;
 use tokio::net::UnixStream as Watched;
-use tokio::task::JoinHandle;
 
 use crate::arguments::{invalid, place, timeout};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
@@ -42,7 +41,7 @@ pub(crate) enum Cancel {
 
 /// Ends blocking calls.
 pub(crate) struct Interrupt {
-    fired: AtomicBool,
+    pub(crate) fired: Arc<AtomicBool>,
     bell: UnixStream,
     /// Readable while it is fired. A descriptor, because ringing it is allowed in a signal
     /// handler.
@@ -57,7 +56,7 @@ impl Interrupt {
         bell.set_nonblocking(true)?;
         rung.set_nonblocking(true)?;
         Ok(Self {
-            fired: AtomicBool::new(false),
+            fired: Arc::default(),
             bell,
             rung,
             watched: Mutex::default(),
@@ -82,19 +81,19 @@ impl Interrupt {
         self.fired.load(Ordering::SeqCst)
     }
 
-    /// Spawns a task that calls `action` when this is fired, for a thread that is busy with the program's code.
-    pub(crate) fn on_fire(
-        &self,
-        action: impl FnOnce() + Send + 'static,
-    ) -> Result<JoinHandle<()>, Error> {
-        let rung = self.rung.try_clone().map_err(cannot_wait)?;
-        Ok(runtime::handle()?.spawn(async move {
-            if let Ok(watched) = Watched::from_std(rung)
-                && watched.readable().await.is_ok()
-            {
-                action();
+    /// Resolves when `cancel` is fired or an exit begins, for a thread that is busy with the program's code.
+    pub(crate) fn fired_or_exit(
+        cancel: Option<&Self>,
+    ) -> Result<impl Future<Output = ()> + Send + use<>, Error> {
+        let rung = cancel.map(|cancel| cancel.rung.try_clone()).transpose();
+        let (rung, exit) = (rung.map_err(cannot_wait)?, runtime::exit_begun());
+        let fired = async { Watched::from_std(rung?).ok()?.readable().await.ok() };
+        Ok(async {
+            tokio::select! {
+                Some(()) = fired => {}
+                () = exit => {}
             }
-        }))
+        })
     }
 
     pub(crate) fn descriptor(&self) -> BorrowedFd<'_> {

@@ -5,7 +5,7 @@ use std::ptr;
 use std::sync::Arc;
 
 use bumpalo::Bump;
-use quorate::{Client, Closing, Error, ServerStatus, Worker};
+use quorate::{Client, Error, ServerStatus};
 use quorate_bridge::Inherited;
 use quorate_bridge::polling::on_capable_thread;
 
@@ -121,10 +121,8 @@ pub unsafe extern "C" fn quorate_client_connection_state(client: *const quorate_
 /// its handles return QUORATE_CLOSED. The handles still have to be freed, in any order. If the time is
 /// up or the call is cancelled the client goes on closing in the background.
 ///
-/// Every lock and leadership is lost. It is also released if a blocking call acquired it, and all other
-/// threads that acquired it, checked or awaited its loss, or wrote through it have ended. Otherwise work
-/// may still run under it: it passes on when it is unlocked (with QUORATE_LOCK_LOST) or freed, or after
-/// its TTL.
+/// Every lock and leadership is lost. Work may still run under it, so it passes on when it is unlocked
+/// (with QUORATE_LOCK_LOST) or freed, or after its TTL; but see quorate_lock_release_at_close().
 ///
 /// Errors: QUORATE_TIMEOUT, QUORATE_CANCELLED, QUORATE_FORKED.
 #[unsafe(no_mangle)]
@@ -139,9 +137,8 @@ pub unsafe extern "C" fn quorate_client_close(
         entry(error, || {
             let client = Arc::clone(self::client(client)?);
             let close = || {
-                let how = Closing::By(Some(Worker::current()));
                 // A task of its own, so that a timeout or a cancellation ends only the wait.
-                let closing = runtime::handle()?.spawn(async move { client.close_as(how).await });
+                let closing = runtime::handle()?.spawn(async move { client.close().await });
                 Ok(async move {
                     let _ = closing.await;
                     Ok(())

@@ -1,25 +1,21 @@
 //! Elections: campaigning, leading, asking who leads; observing is in [`crate::watch`].
 
-use std::ffi::{CString, c_char, c_void};
+use std::ffi::{c_char, c_void};
 use std::ptr;
 
 use bumpalo::Bump;
-use futures::FutureExt;
-use quorate::election::{Election, Leader, Leadership};
-use quorate::{Error, ErrorCode, Worker};
-use quorate_bridge::Holding;
+use quorate::Error;
+use quorate::election::{Election, Leader};
 
 use crate::arguments::{bytes, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
-use crate::handle::{borrow, give, opaque, take};
-use crate::lock::{self, quorate_hold_options_t};
+use crate::handle::{borrow, opaque, take};
+use crate::lock::{self, Kind, State, quorate_hold_options_t};
 use crate::memory;
 use crate::operation::{begin_and_complete, complete};
-use crate::ownership::{TrackedFence, acquirer};
 use crate::queue::quorate_queue_t;
-use crate::registration::c_text;
 use crate::watch::quorate_watch_t;
 
 /// Leadership that is held, renewed in the background until it is resigned or freed.
@@ -27,26 +23,6 @@ pub struct quorate_leadership_t {
     _opaque: [u8; 0],
 }
 opaque!(quorate_leadership_t, State, "leadership", b"QUleader");
-
-pub(crate) struct State {
-    pub(crate) holding: Holding<Leadership>,
-    pub(crate) fence: TrackedFence,
-    name: CString,
-    key: Vec<u8>,
-    token: i64,
-}
-
-/// The handle of a leadership.
-pub(crate) fn handle(leads: Leadership, acquirer: Option<Worker>) -> *mut quorate_leadership_t {
-    let lost = leads.lost();
-    give(State {
-        fence: TrackedFence::new(leads.fence(), acquirer),
-        name: c_text(leads.name()),
-        key: [leads.key(), b"\0"].concat(),
-        token: leads.token(),
-        holding: Holding::new(leads, lost),
-    })
-}
 
 /// The election that the arguments describe.
 ///
@@ -94,8 +70,9 @@ pub unsafe extern "C" fn quorate_campaign(
             }
             // The election keeps the time, as it also withdraws.
             let work = async move { election.campaign(value).await };
-            let worker = acquirer(cancel);
-            complete(work, -1, cancel, |leads| place.put(handle(leads, worker)))
+            complete(work, -1, cancel, |leads| {
+                place.put(lock::handle(leads, Kind::Lock))
+            })
         })
     }
 }
@@ -107,7 +84,7 @@ pub unsafe extern "C" fn quorate_leadership_name(
 ) -> *const c_char {
     // SAFETY: as the crate's page asks of every caller.
     let state = unsafe { borrow(leadership) };
-    state.map_or(ptr::null(), |state| state.name.as_ptr())
+    state.map_or(ptr::null(), |state| state.c_name.as_ptr())
 }
 
 /// The key that stands for this leader, with a NUL behind it; its size goes to `size`, unless that
@@ -120,7 +97,7 @@ pub unsafe extern "C" fn quorate_leadership_key(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         let state = borrow(leadership).ok();
-        lock::key(state.map(|state| state.key.as_slice()), size)
+        lock::key(state.map(|state| state.c_key.as_slice()), size)
     }
 }
 
@@ -142,7 +119,7 @@ pub unsafe extern "C" fn quorate_leadership_is_lost(
         // SAFETY: as the crate's page asks of every caller.
         let state = unsafe { borrow(leadership) };
         state
-            .and_then(|state| state.fence.enter().and(state.holding.is_lost()))
+            .and_then(|state| state.holding.is_lost())
             .unwrap_or(true)
     })
 }
@@ -162,9 +139,7 @@ pub unsafe extern "C" fn quorate_leadership_wait_lost(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let state = borrow(leadership)?;
-            state.fence.enter()?;
-            lock::wait_lost(&state.holding, timeout_ms, cancel, lost)
+            lock::wait_lost(&borrow(leadership)?.holding, timeout_ms, cancel, lost)
         })
     }
 }
@@ -205,19 +180,9 @@ pub unsafe extern "C" fn quorate_leadership_proclaim(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let state = borrow(leadership)?;
+            let fence = borrow(leadership)?.fence()?.clone();
             let value = bytes(value, value_size, "value")?.to_vec();
-            state.fence.enter()?;
-            let name = state.name.clone();
-            let proclaim = state.holding.using(
-                |leads| leads.proclaim(value).boxed(),
-                move || {
-                    Error::new(
-                        ErrorCode::LockLost,
-                        format!("leadership of {name:?} was already resigned"),
-                    )
-                },
-            )?;
+            let proclaim = async move { fence.proclaim(value).await };
             complete(proclaim, timeout_ms, cancel, drop)
         })
     }
@@ -237,8 +202,8 @@ pub unsafe extern "C" fn quorate_leadership_resign(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let holding = &borrow(leadership)?.holding;
-            begin_and_complete(|| holding.give_up(Leadership::resign), timeout_ms, cancel)
+            let state = borrow(leadership)?;
+            begin_and_complete(|| state.unlock(), timeout_ms, cancel)
         })
     }
 }

@@ -92,7 +92,7 @@ pub unsafe extern "C" fn quorate_lock_put(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence.enter());
+            let fence = borrow(lock).and_then(|state| state.fence());
             put(
                 fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
             )
@@ -116,7 +116,7 @@ pub unsafe extern "C" fn quorate_lock_txn(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence.enter());
+            let fence = borrow(lock).and_then(|state| state.fence());
             commit(fence, txn, timeout_ms, cancel, result)
         })
     }
@@ -139,7 +139,7 @@ pub unsafe extern "C" fn quorate_leadership_put(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence.enter());
+            let fence = borrow(leadership).and_then(|state| state.fence());
             put(
                 fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
             )
@@ -160,7 +160,7 @@ pub unsafe extern "C" fn quorate_leadership_txn(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence.enter());
+            let fence = borrow(leadership).and_then(|state| state.fence());
             commit(fence, txn, timeout_ms, cancel, result)
         })
     }
@@ -186,7 +186,7 @@ pub unsafe extern "C" fn quorate_leadership_register(
     unsafe {
         entry(error, || {
             let place = place(registration, "registration")?;
-            let fence = borrow(leadership)?.fence.enter()?.clone();
+            let fence = borrow(leadership)?.fence()?.clone();
             let wanted = registration::wanted(service, address, options)?;
             let work = async move { fence.register(wanted).await };
             complete(work, timeout_ms, cancel, |registered| {

@@ -11,7 +11,7 @@
 //!   [`lock`], [`election`], [`lease`]: the operations;
 //! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
 //! - [`leading`], [`runner`], [`partitions`]: the loops that call a job for each leadership, item, time or partition;
-//! - [`ownership`]: the threads that work under a guard; [`hold_check`]: the limits that end a guard;
+//! - [`ownership`]: statements about a guard's work; [`hold_check`]: the limits that end a guard;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
 //! - [`ticket`]: picks as numbers; [`outcome`]: the outcome of an HTTP or gRPC response;
 //! - [`attempts`], [`provider`]: the core's attempt loop, reading of a request and rejection, for adapters;
@@ -49,6 +49,7 @@ pub mod fence;
 mod handle;
 pub mod hold_check;
 pub mod kv;
+mod lanes;
 pub mod leading;
 pub mod lease;
 pub mod lock;

@@ -1,25 +1,25 @@
 //! The guard of every recipe that holds something, and acquiring locks and permits.
 
 use std::ffi::{CString, c_char, c_void};
+use std::ops::Deref;
 use std::ptr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::FutureExt;
 use quorate::lock::{self, HoldLimits, LockGuard, LockRequest};
-use quorate::partitions::Tenure;
-use quorate::{Client, Error, Worker};
-use quorate_bridge::{Holding, Inherited};
+use quorate::runner::{Subject, Work};
+use quorate::{Client, Error};
+use quorate_bridge::{Granted, Guard, Holding, Inherited};
 
 use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
-use crate::handle::{borrow, give, opaque, take};
+use crate::handle::{Opaque, borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::operation::{begin_and_complete, complete};
-use crate::ownership::{TrackedFence, acquirer};
 use crate::queue::{self, quorate_queue_t};
 use crate::registration::c_text;
 use crate::runtime;
@@ -43,48 +43,42 @@ pub(crate) enum Kind {
     Partition,
 }
 
+/// The state of a lock or a leadership.
 pub(crate) struct State {
-    pub(crate) holding: Holding<LockGuard>,
-    pub(crate) fence: TrackedFence,
+    guard: Guard,
+    pub(crate) subject: Inherited<Subject>,
     /// From quorate_job_set_error(). The core gets it only with the job's code, which decides whether it counts.
     pub(crate) job_error: OnceLock<String>,
-    pub(crate) tenure: Option<Inherited<Tenure>>,
     kind: Kind,
-    name: CString,
-    key: Vec<u8>,
-    token: i64,
+    pub(crate) c_name: CString,
+    pub(crate) c_key: Vec<u8>,
 }
 
 impl State {
-    pub(crate) fn new(guard: LockGuard, kind: Kind, acquirer: Option<Worker>) -> Self {
-        let lost = guard.lost();
+    pub(crate) fn new(granted: Granted, kind: Kind) -> Self {
+        let (guard, subject) = granted.deliver();
         Self {
-            fence: TrackedFence::new(guard.fence(), acquirer),
+            subject: Inherited::new(subject),
             job_error: OnceLock::new(),
-            tenure: None,
             kind,
-            name: c_text(guard.name()),
-            key: [guard.key(), b"\0"].concat(),
-            token: guard.token(),
-            holding: Holding::new(guard, lost),
+            c_name: c_text(&guard.name),
+            c_key: [&*guard.key, b"\0"].concat(),
+            guard,
         }
     }
+}
 
-    pub(crate) fn partition(guard: LockGuard, tenure: Tenure) -> Self {
-        Self {
-            tenure: Some(Inherited::new(tenure)),
-            ..Self::new(guard, Kind::Partition, None)
-        }
+impl Deref for State {
+    type Target = Guard;
+
+    fn deref(&self) -> &Guard {
+        &self.guard
     }
 }
 
 /// A new handle that owns a guard.
-pub(crate) fn handle(
-    guard: LockGuard,
-    kind: Kind,
-    acquirer: Option<Worker>,
-) -> *mut quorate_lock_t {
-    give(State::new(guard, kind, acquirer))
+pub(crate) fn handle<H: Opaque<State = State>>(guard: impl Into<Work>, kind: Kind) -> *mut H {
+    give(State::new(Granted::new(guard), kind))
 }
 
 /// The guard behind a handle, which must be of this kind.
@@ -231,9 +225,8 @@ unsafe fn acquire(
                 (Busy::Fail, Some(Duration::ZERO)) => (request.try_acquire().boxed(), -1),
                 (Busy::Fail, _) => (request.try_acquire().boxed(), timeout_ms),
             };
-            let worker = acquirer(cancel);
             complete(work, timeout_ms, cancel, |guard| {
-                place.put(handle(guard, Kind::Lock, worker));
+                place.put(handle(guard, Kind::Lock));
             })
         })
     }
@@ -427,7 +420,7 @@ pub unsafe extern "C" fn quorate_try_semaphore(
 pub unsafe extern "C" fn quorate_lock_name(lock: *const quorate_lock_t) -> *const c_char {
     // SAFETY: as the crate's page asks of every caller.
     let state = unsafe { borrow(lock) };
-    state.map_or(ptr::null(), |state| state.name.as_ptr())
+    state.map_or(ptr::null(), |state| state.c_name.as_ptr())
 }
 
 /// The key that stands for this holder, with a NUL behind it; its size goes to `size`, unless that
@@ -438,7 +431,7 @@ pub unsafe extern "C" fn quorate_lock_key(
     size: *mut usize,
 ) -> *const c_char {
     // SAFETY: as the crate's page asks of every caller.
-    unsafe { key(borrow(lock).ok().map(|state| state.key.as_slice()), size) }
+    unsafe { key(borrow(lock).ok().map(|state| state.c_key.as_slice()), size) }
 }
 
 /// A key with a NUL behind it, as C reads it.
@@ -472,7 +465,7 @@ pub unsafe extern "C" fn quorate_lock_is_lost(lock: *const quorate_lock_t) -> bo
         // SAFETY: as the crate's page asks of every caller.
         let state = unsafe { borrow(lock) };
         state
-            .and_then(|state| state.fence.enter().and(state.holding.is_lost()))
+            .and_then(|state| state.holding.is_lost())
             .unwrap_or(true)
     })
 }
@@ -491,9 +484,7 @@ pub unsafe extern "C" fn quorate_lock_wait_lost(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let state = borrow(lock)?;
-            state.fence.enter()?;
-            wait_lost(&state.holding, timeout_ms, cancel, lost)
+            wait_lost(&borrow(lock)?.holding, timeout_ms, cancel, lost)
         })
     }
 }
@@ -573,8 +564,8 @@ pub unsafe extern "C" fn quorate_lock_unlock(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let holding = &borrow(lock)?.holding;
-            begin_and_complete(|| holding.give_up(LockGuard::unlock), timeout_ms, cancel)
+            let state = borrow(lock)?;
+            begin_and_complete(|| state.unlock(), timeout_ms, cancel)
         })
     }
 }

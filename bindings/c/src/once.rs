@@ -15,7 +15,6 @@ use crate::lock::{
     self, Kind, quorate_hold_options_t, quorate_lock_free, quorate_lock_t, quorate_lock_unlock,
 };
 use crate::operation::complete;
-use crate::ownership::acquirer;
 
 /// The job of quorate_run_once(); returns whether it succeeded. It may use `run` for fenced writes
 /// and to detect a loss, but not after it returns. It must not throw or jump out.
@@ -69,10 +68,9 @@ pub unsafe extern "C" fn quorate_once_acquire(
         entry(error, || {
             let place = place(run, "run")?;
             let once = request(client, name, scheduled_ms, options, timeout_ms)?;
-            let worker = acquirer(cancel);
             complete(async move { once.acquire().await }, -1, cancel, |run| {
                 if let Some(run) = run {
-                    place.put(lock::handle(run.into_guard(), Kind::Run, worker));
+                    place.put(lock::handle(run.into_guard(), Kind::Run));
                 }
             })
         })
@@ -126,7 +124,7 @@ pub unsafe extern "C" fn quorate_run_once(
                 return Ok(());
             };
             run.fence().set_scoped();
-            let mut run = lock::handle(run.into_guard(), Kind::Run, acquirer(cancel));
+            let mut run = lock::handle(run.into_guard(), Kind::Run);
             write_optional(ran, true);
             let result = if job(run, user_data) {
                 lock::record_done(run, Kind::Run, -1, ptr::null_mut()).map(drop)

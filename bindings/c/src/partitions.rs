@@ -3,11 +3,10 @@
 use std::ffi::{c_char, c_void};
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
-use std::time::Duration;
 
 use quorate::Error;
 use quorate::partitions::{DEFAULT_HANDOVER_TIMEOUT, Partitions, Tenure};
-use quorate::runner::{Subject, Turn};
+use quorate::runner::Subject;
 use quorate_bridge::Inherited;
 
 use crate::arguments::{
@@ -20,11 +19,11 @@ use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
-use crate::lock::{self, quorate_hold_options_t, quorate_lock_name, quorate_lock_t};
+use crate::lanes::run_jobs;
+use crate::lock::{Kind, quorate_hold_options_t, quorate_lock_name, quorate_lock_t};
 use crate::operation::complete;
 use crate::options::quorate_instance_options_t;
 use crate::registration;
-use crate::runner::run_concurrently;
 
 /// A group of partitions, which its live workers divide among them.
 pub struct quorate_partitions_t {
@@ -176,7 +175,7 @@ pub type quorate_partition_job_t =
 /// Firing `cancel` hands all partitions over, and the call returns QUORATE_OK when all jobs have returned.
 ///
 /// Errors: QUORATE_CONFLICT if the group has another count; QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT,
-/// QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED.
+/// QUORATE_UNAUTHENTICATED, QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED as quorate_work_queue_run().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_partitions_run(
     group: *const quorate_partitions_t,
@@ -186,19 +185,14 @@ pub unsafe extern "C" fn quorate_partitions_run(
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
     let user_data = AtomicPtr::new(user_data);
-    let lend = |turn: Turn| match turn.into_parts() {
-        (guard, Subject::Partition(tenure)) => lock::State::partition(guard, tenure),
-        _ => unreachable!("the runner of a group hands out partitions"),
-    };
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
             let job = job.ok_or_else(|| invalid("the job is NULL"))?;
             let cancel = optional(cancel)?;
             let runner = borrow(group)?.get()?.runner()?;
-            run_concurrently(&runner, cancel, lend, |partition| {
-                job(partition, user_data.load(Relaxed))
-            })
+            let job = move |partition, _: &Subject| job(partition, user_data.load(Relaxed));
+            run_jobs(runner, cancel, Kind::Partition, job).map(drop)
         })
     }
 }
@@ -281,18 +275,16 @@ pub unsafe extern "C" fn quorate_partition_of(
     }
 }
 
-/// The tenure behind a job's handle. Counts the calling thread as a worker of the guard.
+/// The tenure behind a job's handle.
 ///
 /// # Safety
 /// As [`borrow`].
 unsafe fn tenure<'a>(partition: *const quorate_lock_t) -> Result<&'a Tenure, Error> {
     // SAFETY: as the caller promises.
-    let state = unsafe { borrow(partition) }?;
-    state.fence.enter()?;
-    let tenure = state.tenure.as_ref();
-    tenure
-        .ok_or_else(|| invalid("the handle is not a partition"))?
-        .get()
+    match unsafe { borrow(partition) }?.subject.get()? {
+        Subject::Partition(tenure) => Ok(tenure),
+        _ => Err(invalid("the handle is not a partition")),
+    }
 }
 
 /// The partition's name, as from quorate_lock_name().
@@ -386,11 +378,7 @@ pub unsafe extern "C" fn quorate_partition_wait_stopping(
             if stopping.is_null() {
                 return Err(invalid("the output pointer for the result is NULL"));
             }
-            let stopped = tenure(partition)?.stopping();
-            let work = async move {
-                let limit = timeout(timeout_ms).unwrap_or(Duration::MAX);
-                Ok(tokio::time::timeout(limit, stopped).await.is_ok())
-            };
+            let work = tenure(partition)?.wait_stopping(timeout(timeout_ms));
             complete(work, -1, cancel, move |is_stopping| {
                 stopping.write(is_stopping);
             })

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use quorate::{Error, Instance, Outcome, PickOptions, Why};
-use quorate_bridge::{Inherited, repeat};
+use quorate_bridge::Inherited;
 
 use crate::arguments::{self, Options, bytes, initialise, invalid, place, text, texts, timeout};
 use crate::call::{quorate_call_t, with_call};
@@ -309,11 +309,8 @@ unsafe fn pick_handle(
     options: *const quorate_pick_options_t,
     pick: impl FnOnce(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
 ) -> Result<*mut quorate_pick_t, Error> {
-    let noting = |options: &PickOptions<'_>| {
-        pick(options).inspect(|picked| repeat::note_pick(picked, options.exclude_ids))
-    };
     // SAFETY: as the caller promises.
-    let picked = unsafe { with_options(options, noting) }?;
+    let picked = unsafe { with_options(options, pick) }?;
     let mut chosen = Pick::describing(&picked);
     chosen.pick = Mutex::new(Some(Inherited::new(picked)));
     Ok(give(chosen))
@@ -415,7 +412,6 @@ pub unsafe extern "C" fn quorate_pick_report(
         entry(error, || {
             let chosen = borrow(pick)?;
             let (outcome, latency) = report(outcome, latency_us, retry_after_ms)?;
-            repeat::note_report();
             let first = chosen.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report(outcome, latency);
@@ -438,7 +434,6 @@ pub unsafe extern "C" fn quorate_pick_report_refused(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            repeat::note_report();
             let first = borrow(pick)?.pick.lock().take();
             if let Some(first) = first {
                 first.into_inner()?.report_refused();
@@ -457,12 +452,21 @@ pub unsafe extern "C" fn quorate_pick_free(pick: *mut *mut quorate_pick_t) {
     });
 }
 
+/// Whether to make a retry with this pick: its instance is not an excluded one, and the service's retry
+/// budget allows it. Takes the retry out of that budget if so. False once the pick is reported.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_pick_may_retry(pick: *const quorate_pick_t) -> bool {
+    plain(false, || {
+        let allows =
+            |pick: &Inherited<quorate::Pick>| pick.get().is_ok_and(quorate::Pick::may_retry);
+        // SAFETY: the crate's contract for callers.
+        unsafe { borrow(pick) }.is_ok_and(|chosen| chosen.pick.lock().as_ref().is_some_and(allows))
+    })
+}
+
 /// Whether the service can afford one more retry; takes it out of the budget if so. A service that
 /// is not followed cannot, nor can anything with wrong arguments.
-///
-/// Also false if this thread's latest quorate_pick_t has an instance that it was to exclude, and
-/// the thread has reported no pick since: the call has no untried instance left. To retry at the
-/// same instance, ask before the pick.
+/// Prefer quorate_pick_may_retry(), which also ends a call that has no untried instance left.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_may_retry(
     client: *const quorate_client_t,
@@ -474,7 +478,7 @@ pub unsafe extern "C" fn quorate_may_retry(
         let (Ok(client), Ok(service)) = (client, service) else {
             return false;
         };
-        repeat::may_retry(|| client.may_retry(service))
+        client.may_retry(service)
     })
 }
 
@@ -484,6 +488,6 @@ pub unsafe extern "C" fn quorate_service_may_retry(service: *const quorate_servi
     plain(false, || {
         // SAFETY: as the crate's page asks of every caller.
         let service = unsafe { self::service(service) };
-        service.is_ok_and(|service| repeat::may_retry(|| service.may_retry()))
+        service.is_ok_and(|service| service.may_retry())
     })
 }

@@ -137,7 +137,7 @@ pub unsafe extern "C" fn quorate_pick_retry_on(pick: *const quorate_pick_t) -> i
 /// adapters of the other SDKs decide it. `attempts_made` includes the first, `elapsed_ms` counts
 /// from the start of the first, and `idempotent` says whether the call may safely run twice. Before
 /// retrying, report the attempt, pick again with the tried ids excluded, and then check
-/// quorate_may_retry() on the same thread, which ends the call when no untried instance is left.
+/// quorate_pick_may_retry() of that pick, which ends the call when no untried instance is left.
 /// False with wrong arguments. For libcurl, quorate_curl.h does all that.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pick_should_retry(

@@ -1,33 +1,25 @@
-//! Runs the program's jobs: on a thread for each lane of a work queue or a schedule, or for each partition.
+//! The `run` of a work queue and of a schedule.
 
 use std::ffi::{c_char, c_void};
+use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
-use std::sync::mpsc;
 use std::time::UNIX_EPOCH;
-use std::{io, panic, ptr, thread};
 
 use bumpalo::Bump;
-use quorate::lock::LockGuard;
-use quorate::queue::UndeliveredClaim;
-use quorate::runner::Runner;
-use quorate::schedule::{DEFAULT_GRACE, ScheduledRun};
-use quorate::worker_loop::{Failure, Guard};
-use quorate::{Error, ErrorCode};
+use quorate::queue::{DEFAULT_MAX_RETRY_DELAY, DEFAULT_RETRY_DELAY};
+use quorate::runner::Subject;
+use quorate::schedule::{DEFAULT_GRACE, DEFAULT_TTL};
 
 use crate::arguments::{self, Options, initialise, invalid, milliseconds, optional_text, text};
 use crate::call::lossy;
-use crate::cancel::{Interrupt, block_for, optional, quorate_cancel_t};
+use crate::cancel::{block_for, optional, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
-use crate::handle::{borrow, give};
+use crate::handle::borrow;
 use crate::hold_check::{self, quorate_hold_check_t};
-use crate::lock::{Kind, State, quorate_hold_options_t, quorate_lock_free, quorate_lock_t};
-use crate::runtime::until_exit;
-use crate::thread_cancellation::Deferred;
+use crate::lanes::run_jobs;
+use crate::lock::{Kind, quorate_lock_t};
 use crate::work_queue::{self, quorate_work_item_t, quorate_work_queue_t, work_item};
-
-/// The usual stack of a C program's thread. Rust's default is a quarter of it.
-const STACK_BYTES: usize = 8 << 20;
 
 /// The job of quorate_work_queue_run(). Returns QUORATE_OK, or the code of the call that has failed, or
 /// another code for a failure of its own. It must not keep or free `claim` or `item`, throw or jump out.
@@ -62,8 +54,8 @@ unsafe impl Options for quorate_work_run_options_t {
         Self {
             struct_size: size_of::<Self>(),
             concurrency: 1,
-            retry_delay_ms: 1000,
-            max_retry_delay_ms: 300_000,
+            retry_delay_ms: DEFAULT_RETRY_DELAY.as_millis() as i64,
+            max_retry_delay_ms: DEFAULT_MAX_RETRY_DELAY.as_millis() as i64,
         }
     }
 }
@@ -78,8 +70,9 @@ pub unsafe extern "C" fn quorate_work_run_options_init(
     plain((), || unsafe { initialise(options, struct_size) });
 }
 
-/// Calls `job` with `user_data` for each item, through any outage. `options` may be NULL. The job runs on
-/// this thread and, for a `concurrency` above 1, on further ones that inherit its signal mask.
+/// Calls `job` with `user_data` for each item, through any outage. `options` may be NULL. With a
+/// `concurrency` of 1 and no longest hold, the job runs on this thread; otherwise on others that inherit its
+/// signal mask.
 ///
 /// QUORATE_OK acknowledges the item. Another code is logged and becomes the item's `last_error` (see
 /// quorate_job_set_error()), and the item returns after its retry delay. The job may also acknowledge
@@ -88,7 +81,8 @@ pub unsafe extern "C" fn quorate_work_run_options_init(
 /// Firing `cancel` stops the call: the items in hand are finished, and it returns QUORATE_OK.
 ///
 /// Errors: QUORATE_CLOSED, QUORATE_INVALID_ARGUMENT, QUORATE_CONFLICT, QUORATE_UNAUTHENTICATED,
-/// QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED if a thread cannot be started.
+/// QUORATE_PERMISSION_DENIED; QUORATE_RESOURCE_EXHAUSTED if a thread cannot be started, or if more than 16
+/// jobs run on past their longest hold. Those still use `user_data`, so end the process then.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_work_queue_run(
     queue: *const quorate_work_queue_t,
@@ -117,14 +111,15 @@ pub unsafe extern "C" fn quorate_work_queue_run(
                     given.max_retry_delay_ms,
                     "max_retry_delay_ms",
                 )?)
-                .runner::<UndeliveredClaim>()?;
-            run_lanes(&runner, optional(cancel)?, |claim| {
-                let ((guard, item), memory) = (claim.into_parts(), Bump::new());
-                let item = work_item(&memory, &item);
-                run_turn(&runner, State::new(guard, Kind::Claim, None), |claim| {
-                    job(claim, &raw const item, user_data.load(Relaxed))
-                })
-            })
+                .runner()?;
+            let job = move |claim, subject: &Subject| {
+                let Subject::Item(item) = subject else {
+                    unreachable!("a queue has items")
+                };
+                let memory = Bump::new();
+                job(claim, &work_item(&memory, item), user_data.load(Relaxed))
+            };
+            run_jobs(runner, optional(cancel)?, Kind::Claim, job).map(drop)
         })
     }
 }
@@ -152,7 +147,7 @@ pub struct quorate_schedule_options_t {
     pub grace_ms: i64,
     /// If nonzero, up to 8 runs go on at once. Otherwise a time that comes during a run counts as missed.
     pub overlap: i64,
-    /// How long after this program's death another replica takes over. Default: 10000.
+    /// How long after this program's death another replica takes over. Default: 60000.
     pub ttl_ms: i64,
     /// The maximum hold time of a run; see quorate_hold_options_t. Default: 0, no limit.
     pub max_hold_ms: i64,
@@ -170,7 +165,7 @@ unsafe impl Options for quorate_schedule_options_t {
             zone: ptr::null(),
             grace_ms: DEFAULT_GRACE.as_millis() as i64,
             overlap: 0,
-            ttl_ms: quorate_hold_options_t::defaults().ttl_ms,
+            ttl_ms: DEFAULT_TTL.as_millis() as i64,
             max_hold_ms: 0,
             check: ptr::null(),
         }
@@ -189,7 +184,7 @@ pub unsafe extern "C" fn quorate_schedule_options_init(
 
 /// Calls `job` with `user_data` for each scheduled time that falls to this replica, through any outage.
 /// `when` is a cron expression of five fields, or of six with seconds first; or a period such as `15m`.
-/// `options` may be NULL. The job runs on this thread and, with `overlap`, on further ones.
+/// `options` may be NULL. The job runs on this thread, or with `overlap` or a longest hold on others.
 ///
 /// A code other than QUORATE_OK is logged and recorded (see quorate_job_set_error()), and the time is not
 /// repeated. A run starts again if it is lost, or if an outage has caused its failure.
@@ -224,14 +219,15 @@ pub unsafe extern "C" fn quorate_run_schedule(
                 schedule = schedule.overlap();
             }
             // Unoptimized, reading a time zone overflows a small stack.
-            let runner = block_for(async { schedule.runner::<ScheduledRun>() }, None, None)?;
-            run_lanes(&runner, optional(cancel)?, |run| {
-                let scheduled = run.scheduled().duration_since(UNIX_EPOCH);
-                let scheduled_ms = scheduled.unwrap_or_default().as_millis() as i64;
-                run_turn(&runner, State::new(run.into(), Kind::Run, None), |run| {
-                    job(run, scheduled_ms, user_data.load(Relaxed))
-                })
-            })
+            let runner = block_for(async { schedule.runner() }, None, None)?;
+            let job = move |run, subject: &Subject| {
+                let Subject::Time(time) = subject else {
+                    unreachable!("a schedule has times")
+                };
+                let scheduled = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                job(run, scheduled.as_millis() as i64, user_data.load(Relaxed))
+            };
+            run_jobs(runner, optional(cancel)?, Kind::Run, job).map(drop)
         })
     }
 }
@@ -249,139 +245,4 @@ pub unsafe extern "C" fn quorate_job_set_error(lock: *const quorate_lock_t, text
             }
         }
     });
-}
-
-/// Calls `work` for each turn, and returns when all lanes have ended. The calling thread is one of them.
-fn run_lanes<G: Guard>(
-    runner: &Runner<G>,
-    cancel: Option<&Interrupt>,
-    work: impl Fn(G) -> Result<(), Error> + Sync,
-) -> Result<(), Error> {
-    let lane = || run_lane(runner, cancel, &work);
-    thread::scope(|scope| {
-        let _stopping = StopOnDrop(runner);
-        let start = |_| job_thread().spawn_scoped(scope, lane);
-        let others: Result<Vec<_>, _> = (1..runner.lanes()).map(start).collect();
-        let others = others.map_err(|error| no_thread(&error))?;
-        let mut result = lane();
-        for other in others {
-            let ended = other.join();
-            result = result.and(ended.unwrap_or_else(|defect| panic::resume_unwind(defect)));
-        }
-        result
-    })
-}
-
-/// Calls `job` on a new thread for each turn, and returns when the turns and all jobs have ended.
-///
-/// # Safety
-/// As [`run_turn`].
-pub(crate) unsafe fn run_concurrently<G: Guard>(
-    runner: &Runner<G>,
-    cancel: Option<&Interrupt>,
-    lend: impl Fn(G) -> State,
-    job: impl Fn(*mut quorate_lock_t) -> i32 + Sync,
-) -> Result<(), Error> {
-    let job = &job;
-    thread::scope(|scope| {
-        run_lane(runner, cancel, |turn| {
-            // The turn follows through a channel, so that it is still here if the thread does not start.
-            let (sender, receiver) = mpsc::channel();
-            // SAFETY: as the caller promises.
-            let run = move |turn| unsafe { run_turn(runner, turn, job) };
-            let work = move || receiver.recv().map(run);
-            let turn = lend(turn);
-            let Err(error) = job_thread().spawn_scoped(scope, work) else {
-                let _ = sender.send(turn);
-                return Ok(());
-            };
-            let error = no_thread(&error);
-            let _ = turn.job_error.set(error.message().to_owned());
-            // SAFETY: this job does not use the handle.
-            unsafe { run_turn(runner, turn, |_| error.code().number().into()) }
-        })
-    })
-}
-
-/// Calls `work` for one turn after another, and stops the runner when it returns.
-fn run_lane<G: Guard>(
-    runner: &Runner<G>,
-    cancel: Option<&Interrupt>,
-    work: impl Fn(G) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let _stopping = StopOnDrop(runner);
-    loop {
-        match block_for(until_exit(runner.next()), None, cancel) {
-            Ok(Some(turn)) => work(turn)?,
-            Err(error) if error.code() != ErrorCode::Cancelled => return Err(error),
-            _ => return Ok(()),
-        }
-    }
-}
-
-fn job_thread() -> thread::Builder {
-    let thread = thread::Builder::new().name("quorate-job".to_owned());
-    thread.stack_size(STACK_BYTES)
-}
-
-fn no_thread(error: &io::Error) -> Error {
-    let message = format!("cannot start a thread for the job: {error}");
-    Error::new(ErrorCode::ResourceExhausted, message)
-}
-
-/// Ends all lanes with the first one that ends.
-struct StopOnDrop<'a, G: Guard>(&'a Runner<G>);
-
-impl<G: Guard> Drop for StopOnDrop<'_, G> {
-    fn drop(&mut self) {
-        self.0.stop();
-    }
-}
-
-/// Lends `guard` to `job`, and ends it as the job's code says.
-///
-/// # Safety
-/// `job` neither keeps nor frees the handle.
-unsafe fn run_turn<G: Guard>(
-    runner: &Runner<G>,
-    guard: State,
-    job: impl FnOnce(*mut quorate_lock_t) -> i32,
-) -> Result<(), Error> {
-    // The job may run on a thread of ours, outside any exported function.
-    let _cancellation = Deferred::new();
-    let fence = guard.fence.get()?.clone();
-    let mut handle = give(guard);
-    let number = job(handle);
-    // SAFETY: the handle is freed only below.
-    let state = unsafe { borrow(handle) }?;
-    let (holding, described) = (&state.holding, state.job_error.get());
-    let is_held = holding.ask(|_| ())?.is_some();
-    let end = async {
-        if number != 0 {
-            let failure = failure(number, described);
-            let summary = failure.message.clone();
-            runner.failed(&fence, failure, &summary).await;
-            // A release that fails goes on in the background.
-            let _ = holding.give_up(LockGuard::unlock)?.await;
-        } else if let Err(error) = holding.finish(None)?.await
-            && is_held
-        {
-            runner.unconfirmed(&fence, &error);
-        }
-        Ok(())
-    };
-    let result = block_for(end, None, None);
-    // SAFETY: nothing uses the handle any more.
-    unsafe { quorate_lock_free(&raw mut handle) };
-    result
-}
-
-fn failure(number: i32, described: Option<&String>) -> Failure {
-    let code = u16::try_from(number).ok().and_then(ErrorCode::from_number);
-    let message = match (described, code) {
-        (Some(text), _) => text.clone(),
-        (None, Some(code)) => format!("the job returned {number} ({})", code.name()),
-        (None, None) => format!("the job returned {number}"),
-    };
-    Failure { code, message }
 }

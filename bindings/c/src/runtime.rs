@@ -12,7 +12,7 @@ use std::{fs, hint, thread};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quorate::{Client, Closing, Error, ErrorCode, Worker};
+use quorate::{Client, Closing, Error, ErrorCode};
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::lease::{BlockingLease, RuntimeLease};
 use quorate_bridge::signals::with_signals_blocked;
@@ -104,7 +104,8 @@ fn exit_token() -> Option<&'static CancellationToken> {
     Some(EXIT.get(depth())?.get_or_init(CancellationToken::new))
 }
 
-fn exit_for_caller() -> Option<&'static CancellationToken> {
+/// Cancelled when an exit begins; `None` in an exit handler.
+pub(crate) fn exit_for_caller() -> Option<&'static CancellationToken> {
     exit_token().filter(|_| EXITING_THREAD.load(Ordering::Relaxed) != this_thread())
 }
 
@@ -146,9 +147,9 @@ extern "C" fn finish_exit() {
             // Other threads run until the process is gone.
             let closing = match program_threads() {
                 Some(1) => Closing::Ended,
-                _ => Closing::By(Some(Worker::current())),
+                _ => Closing::Running,
             };
-            on_new_thread(move || RUNTIMES.finish_exit(&closing));
+            on_new_thread(move || RUNTIMES.finish_exit(closing));
         }
         RUNTIMES.join_stopping();
     });

@@ -6,7 +6,7 @@ use quorate_bridge::{Choices, Tickets};
 use crate::arguments::{invalid, place, write_optional};
 use crate::call::{quorate_call_t, with_call};
 use crate::discovery::quorate_service_t;
-use crate::error::{entry, quorate_code_t, quorate_error_t};
+use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give};
 use crate::pick::{self, Pick, quorate_pick_options_t, quorate_pick_t, with_options};
 
@@ -136,4 +136,24 @@ pub unsafe extern "C" fn quorate_ticket_report(
             Ok(())
         })
     }
+}
+
+/// quorate_pick_may_retry() for a ticket. False if the ticket is not open.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn quorate_ticket_may_retry(
+    service: *const quorate_service_t,
+    ticket: u64,
+) -> bool {
+    plain(false, || {
+        // SAFETY: the crate's contract for callers.
+        let service = unsafe { borrow(service) }.and_then(|service| service.get());
+        service.is_ok_and(|service| {
+            service
+                .picks
+                .lock()
+                .tickets
+                .get(ticket)
+                .is_some_and(quorate::Pick::may_retry)
+        })
+    })
 }

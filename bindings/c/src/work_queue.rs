@@ -23,7 +23,6 @@ use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
 use crate::memory::{self, list, one};
 use crate::operation::{begin_and_complete, complete};
-use crate::ownership::acquirer;
 use crate::registration::c_text;
 
 /// A queue of work items in the cluster. Keep one handle per queue for all threads.
@@ -308,10 +307,9 @@ pub unsafe extern "C" fn quorate_work_queue_claim(
             let (claim, item) = (claim?, item?);
             let queue = self::queue(queue)?;
             let work = async move { Ok(queue.claim(timeout(timeout_ms)).await?.undelivered()) };
-            let worker = acquirer(cancel);
             complete(work, -1, cancel, |claimed| {
                 let (guard, claimed) = claimed.into_parts();
-                claim.put(lock::handle(guard, Kind::Claim, worker));
+                claim.put(lock::handle(guard, Kind::Claim));
                 item.put(memory::own(|memory| work_item(memory, &claimed)));
             })
         })
@@ -360,7 +358,7 @@ pub unsafe extern "C" fn quorate_claim_release(
         entry(error, || {
             let holding = lock::guard(claim, Kind::Claim)?;
             let release = || {
-                let fence = borrow(claim)?.fence.enter()?;
+                let fence = borrow(claim)?.fence()?;
                 if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
                     fence.set_delay(Duration::from_millis(delay))?;
                 }

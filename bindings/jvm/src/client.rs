@@ -149,9 +149,9 @@ impl RawClient {
         self.client.connection_state().name().to_owned()
     }
 
-    /// Closes the client. Java tracks the workers itself, because a virtual thread has no native thread of its own.
+    /// Closes the client.
     fn shutdown(&self) -> Result<i64> {
-        self.close_as(Closing::By(None))
+        self.close_as(Closing::Running)
     }
 
     /// Closes the client, but renews its guards until they are released.

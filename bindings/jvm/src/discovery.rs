@@ -71,7 +71,7 @@ impl RawService {
     }
 
     fn may_retry(&self) -> bool {
-        quorate_bridge::repeat::may_retry(|| self.handle.may_retry())
+        self.handle.may_retry()
     }
 
     /// The service that this name means as a URL host, from memory; `None` if it must be searched.

@@ -4,14 +4,12 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use futures::FutureExt;
-use futures::future::BoxFuture;
-use quorate::election::Leadership;
+use quorate::Error;
 use quorate::lease::Lease;
 use quorate::lock::{Fence, LockGuard};
 use quorate::partitions::Tenure;
 use quorate::runner::Subject;
-use quorate::{Error, ErrorCode};
-use quorate_bridge::Holding;
+use quorate_bridge::{Granted, Guard, Holding};
 
 use crate::arguments::{self, nanos};
 use crate::discovery::RawInstance;
@@ -28,8 +26,7 @@ pub(crate) struct RawGuard(Held);
 
 enum Held {
     /// Only a partition has a tenure.
-    Lock(Holding<LockGuard>, Fence, Option<Tenure>),
-    Leadership(Holding<Leadership>, Fence),
+    Guard(Box<Guard>, Option<Tenure>),
     Lease(Holding<Lease>),
 }
 
@@ -37,8 +34,10 @@ enum Held {
 macro_rules! any {
     ($guard:expr, $holding:ident => $expression:expr) => {
         match &$guard.0 {
-            Held::Lock($holding, ..) => $expression,
-            Held::Leadership($holding, _) => $expression,
+            Held::Guard(guard, _) => {
+                let $holding = &guard.holding;
+                $expression
+            }
             Held::Lease($holding) => $expression,
         }
     };
@@ -49,33 +48,22 @@ fn unsupported(method: &str) -> Error {
 }
 
 impl RawGuard {
-    pub(crate) fn fence(&self) -> Result<Fence, Error> {
+    pub(crate) fn guard(&self) -> Result<&Guard, Error> {
         match &self.0 {
-            Held::Lock(_, fence, _) | Held::Leadership(_, fence) => Ok(fence.clone()),
+            Held::Guard(guard, _) => Ok(guard),
             Held::Lease(_) => Err(unsupported("fence")),
         }
     }
 
-    pub(crate) fn lock(&self) -> Result<&Holding<LockGuard>, Error> {
-        match &self.0 {
-            Held::Lock(holding, ..) => Ok(holding),
-            _ => Err(unsupported("finish")),
-        }
+    fn fence(&self) -> Result<Fence, Error> {
+        self.guard()?.fence().cloned()
     }
 
     pub(crate) fn tenure(&self) -> Result<&Tenure, Error> {
         match &self.0 {
-            Held::Lock(.., Some(tenure)) => Ok(tenure),
+            Held::Guard(_, Some(tenure)) => Ok(tenure),
             _ => Err(unsupported("partition")),
         }
-    }
-
-    pub(crate) fn give_up(&self) -> Result<BoxFuture<'static, Result<(), Error>>, Error> {
-        Ok(match &self.0 {
-            Held::Lock(holding, ..) => holding.give_up(LockGuard::unlock)?.boxed(),
-            Held::Leadership(holding, _) => holding.give_up(Leadership::resign)?.boxed(),
-            Held::Lease(holding) => holding.give_up(Lease::revoke)?.boxed(),
-        })
     }
 }
 
@@ -97,7 +85,10 @@ impl RawGuard {
     }
 
     fn release(&self) -> Result<i64> {
-        operation(self.give_up()?)
+        match &self.0 {
+            Held::Guard(guard, _) => operation(guard.unlock()?),
+            Held::Lease(lease) => operation(lease.give_up(Lease::revoke)?),
+        }
     }
 
     /// Releases a claim, whose item waits for `delay` and keeps `error`.
@@ -119,16 +110,9 @@ impl RawGuard {
         }
     }
 
-    /// Has the client's `shutdown` release the guard.
-    fn release_at_close(&self) {
-        if let Ok(fence) = self.fence() {
-            fence.release_at_close();
-        }
-    }
-
     /// Acknowledges a claim, records a run as done, or leaves a double barrier.
     fn finish(&self, timeout: Option<i64>) -> Result<i64> {
-        operation(self.lock()?.finish(arguments::timeout(timeout)?)?)
+        operation(self.guard()?.holding.finish(arguments::timeout(timeout)?)?)
     }
 
     /// A fenced put or transaction.
@@ -137,11 +121,8 @@ impl RawGuard {
     }
 
     fn proclaim(&self, value: Vec<u8>) -> Result<i64> {
-        let Held::Leadership(holding, _) = &self.0 else {
-            return Err(unsupported("proclaim").into());
-        };
-        let resigned = || Error::new(ErrorCode::LockLost, "the leadership was already resigned");
-        operation(holding.using(|leadership| leadership.proclaim(value).boxed(), resigned)?)
+        let fence = self.fence()?;
+        operation(async move { fence.proclaim(value).await })
     }
 
     /// Registers an instance that is listed only while the leadership is held.
@@ -151,54 +132,34 @@ impl RawGuard {
     }
 }
 
-pub(crate) fn guard_value(guard: LockGuard, subject: Option<Subject>) -> Value {
-    let (mut item, mut scheduled, mut tenure) = (None, None, None);
-    match subject {
-        Some(Subject::Item(claimed)) => item = Some(claimed.into()),
-        Some(Subject::Time(time)) => {
-            let elapsed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            scheduled = elapsed.as_millis().try_into().ok();
+impl From<Granted> for Value {
+    fn from(granted: Granted) -> Self {
+        let (guard, subject) = granted.deliver();
+        let (mut item, mut scheduled, mut tenure) = (None, None, None);
+        match subject {
+            Subject::Item(claimed) => item = Some(claimed.into()),
+            Subject::Time(time) => {
+                let elapsed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                scheduled = elapsed.as_millis().try_into().ok();
+            }
+            Subject::Partition(owned) => tenure = Some(owned),
+            Subject::None => {}
         }
-        Some(Subject::Partition(owned)) => tenure = Some(owned),
-        None => {}
-    }
-    let (lost, fence) = (guard.lost(), guard.fence());
-    fence.set_collectable();
-    Value::Guard {
-        name: guard.name().to_owned(),
-        key: guard.key().to_vec(),
-        token: guard.token(),
-        item,
-        scheduled,
-        guard: Arc::new(RawGuard(Held::Lock(
-            Holding::new(guard, lost),
-            fence,
-            tenure,
-        ))),
+        let _ = guard.fence().map(Fence::set_collectable);
+        Self::Guard {
+            name: guard.name.clone(),
+            key: guard.key.clone(),
+            token: guard.token,
+            item,
+            scheduled,
+            guard: Arc::new(RawGuard(Held::Guard(Box::new(guard), tenure))),
+        }
     }
 }
 
 impl From<LockGuard> for Value {
     fn from(guard: LockGuard) -> Self {
-        guard_value(guard, None)
-    }
-}
-
-impl From<Leadership> for Value {
-    fn from(leadership: Leadership) -> Self {
-        let (lost, fence) = (leadership.lost(), leadership.fence());
-        fence.set_collectable();
-        Self::Guard {
-            name: leadership.name().to_owned(),
-            key: leadership.key().to_vec(),
-            token: leadership.token(),
-            item: None,
-            scheduled: None,
-            guard: Arc::new(RawGuard(Held::Leadership(
-                Holding::new(leadership, lost),
-                fence,
-            ))),
-        }
+        Granted::new(guard).into()
     }
 }
 

@@ -1,7 +1,5 @@
 //! Groups of partitions, and the methods that an owned partition adds to its guard.
 
-use std::time::Duration;
-
 use quorate::Error;
 use quorate::partitions::Partitions;
 
@@ -58,7 +56,7 @@ impl RawClient {
     /// Joins the group at once.
     fn run_partitions(&self, group: RawGroup) -> Result<RawRunner> {
         let _inside = RUNTIMES.handle()?.enter();
-        Ok(RawRunner::worker(group.of(self)?.runner()?))
+        Ok(RawRunner(group.of(self)?.runner()?))
     }
 
     fn add_partitions(&self, group: RawGroup, names: Vec<String>) -> Result<i64> {
@@ -97,8 +95,6 @@ impl RawGuard {
 
     /// Waits until the partition is stopping. The result is `false` after the timeout.
     fn wait_stopping(&self, timeout: Option<i64>) -> Result<i64> {
-        let stopping = self.tenure()?.stopping();
-        let limit = arguments::timeout(timeout)?.unwrap_or(Duration::MAX);
-        operation(async move { Ok(tokio::time::timeout(limit, stopping).await.is_ok()) })
+        operation(self.tenure()?.wait_stopping(arguments::timeout(timeout)?))
     }
 }

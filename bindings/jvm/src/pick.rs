@@ -9,7 +9,7 @@ use std::time::Duration;
 use antidote::RwLock;
 use quorate::exchange::Verdict;
 use quorate::{Admission, CallRules, Error, ErrorCode, Outcome, Pick, Refusal};
-use quorate_bridge::{Choices, repeat};
+use quorate_bridge::Choices;
 
 use crate::arguments::{count, duration, nanos};
 use crate::call::Description;
@@ -31,9 +31,7 @@ pub(crate) fn pick(target: i64, call: &[u8]) -> Result<i64, Error> {
         Target::Client(client) => client.pick_call(described.service, &options, &call),
         Target::Service(service) => service.pick_call(&options, &call),
     });
-    let pick = pick??;
-    repeat::note_pick(&pick, options.exclude_ids);
-    Ok(PICKS.insert(pick))
+    Ok(PICKS.insert(pick??))
 }
 
 /// The choice of a pick that is not reported yet.
@@ -48,7 +46,6 @@ pub(crate) fn choice(ticket: i64) -> Option<i64> {
 
 /// A negative duration means none. A pick with an unknown outcome counts as cancelled.
 pub(crate) fn report(ticket: i64, outcome: i32, latency: i64, retry_after: i64) {
-    repeat::note_report();
     let outcome = outcome_of(outcome, optional(retry_after));
     if let (Some(pick), Some(outcome)) = (PICKS.remove(ticket), outcome) {
         pick.report(outcome, optional(latency));
@@ -57,7 +54,6 @@ pub(crate) fn report(ticket: i64, outcome: i32, latency: i64, retry_after: i64) 
 
 /// Reports the end of an adapter's attempt, with its verdict and trace; see [`report`].
 pub(crate) fn finish(ticket: i64, verdict: Option<Verdict>, latency: i64, traceparent: &str) {
-    repeat::note_report();
     if let (Some(pick), Some(verdict)) = (PICKS.remove(ticket), verdict) {
         pick.finish(verdict, optional(latency), traceparent);
     }
@@ -148,6 +144,11 @@ fn describe_pick(ticket: i64) -> Result<RawPick> {
     Ok(described.ok_or_else(evicted)?)
 }
 
+#[uniffi::export]
+fn may_retry_pick(ticket: i64) -> bool {
+    PICKS.with(ticket, Pick::may_retry) == Some(true)
+}
+
 /// A policy's timeouts and retry rules for one call.
 #[derive(uniffi::Object)]
 pub(crate) struct RawRules(CallRules);
@@ -184,7 +185,7 @@ impl RawRules {
 #[uniffi::export]
 impl RawClient {
     fn may_retry(&self, service: String) -> bool {
-        repeat::may_retry(|| self.client.may_retry(&service))
+        self.client.may_retry(&service)
     }
 
     fn caller(&self) -> Option<String> {

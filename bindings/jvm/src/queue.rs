@@ -1,7 +1,6 @@
 //! Work queues.
 
-use quorate::queue::{Item, ItemOptions, Queue, QueueStatus, UndeliveredClaim};
-use quorate::runner::Turn;
+use quorate::queue::{Item, ItemOptions, Queue, QueueStatus};
 
 use crate::RUNTIMES;
 use crate::arguments::{self, Optional, count};
@@ -77,7 +76,11 @@ impl RawQueue {
     /// A claim that Java does not take does not count as a delivery.
     fn claim(&self, timeout: Option<i64>) -> Result<i64> {
         let (queue, timeout) = (self.0.clone(), arguments::timeout(timeout)?);
-        operation(async move { Ok(queue.claim(timeout).await?.undelivered()) })
+        operation(async move {
+            Ok(quorate_bridge::Granted::new(
+                queue.claim(timeout).await?.undelivered(),
+            ))
+        })
     }
 
     fn runner(
@@ -91,7 +94,7 @@ impl RawQueue {
             .with_count("concurrency", concurrency, Queue::concurrency)?
             .with_duration("retryDelay", retry_delay, Queue::retry_delay)?
             .with_duration("maxRetryDelay", max_retry_delay, Queue::max_retry_delay)?;
-        Ok(RawRunner::worker(queue.runner()?))
+        Ok(RawRunner(queue.runner()?))
     }
 
     fn release(&self) -> Result<i64> {
@@ -146,12 +149,6 @@ impl From<Item> for RawItem {
             deliveries: item.deliveries.into(),
             last_error: item.last_error,
         }
-    }
-}
-
-impl From<UndeliveredClaim> for Value {
-    fn from(claim: UndeliveredClaim) -> Self {
-        Turn::from(claim).into()
     }
 }
 

@@ -8,6 +8,7 @@ use quorate::election::{Election, Leader};
 use quorate::lease::LeaseInfo;
 use quorate::lock::{DEFAULT_TTL, LockRequest};
 use quorate::once::{Once, Run};
+use quorate_bridge::Granted;
 
 use crate::arguments::{self, Optional, count, duration, nanos};
 use crate::client::RawClient;
@@ -81,7 +82,7 @@ impl RawClient {
             .limits(self.limits.clone())
             .with_duration("ttl", ttl, Election::ttl)?
             .with_duration("timeout", timeout, Election::timeout)?;
-        operation(async move { election.campaign(value).await })
+        operation(async move { election.campaign(value).await.map(Granted::new) })
     }
 
     fn run_as_leader(&self, name: String, value: Vec<u8>, ttl: Option<i64>) -> Result<RawRunner> {
@@ -90,7 +91,7 @@ impl RawClient {
             .election(name)
             .limits(self.limits.clone())
             .with_duration("ttl", ttl, Election::ttl)?;
-        Ok(RawRunner::leader(election, value))
+        Ok(RawRunner(election.runner(value)))
     }
 
     fn leader(&self, name: String) -> Result<i64> {

@@ -39,6 +39,6 @@ impl RawClient {
 
     fn run_schedule(&self, schedule: RawSchedule) -> Result<RawRunner> {
         let _inside = RUNTIMES.handle()?.enter();
-        Ok(RawRunner::worker(schedule.of(self)?.runner()?))
+        Ok(RawRunner(schedule.of(self)?.runner()?))
     }
 }

@@ -22,9 +22,8 @@ export class Barrier {
    * `ConflictError` if it is set or held already. */
   async hold(options?: Ttl): Promise<LockGuard> {
     const { ttlMs, signal } = known(options, ['ttlMs', 'signal']);
-    const keeper = this.#keeper.forCallerOf(Barrier.prototype.hold);
     const guard = await run((cancel) => this.#core.holdBarrier(this.name, ttlMs, cancel), signal);
-    return new LockGuard(guard, keeper, 'barrier');
+    return new LockGuard(guard, this.#keeper, 'barrier');
   }
 
   /** Sets it until some program removes it. Rejects with `ConflictError` if it is held. */
@@ -68,12 +67,11 @@ export class DoubleBarrier {
    * another count. */
   async enter(options?: Timeout): Promise<Participant> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    const keeper = this.#keeper.forCallerOf(DoubleBarrier.prototype.enter);
     const guard = await run(
       (cancel) => this.#core.enterBarrier(this.name, this.#count, this.#ttlMs, timeoutMs, cancel),
       signal,
     );
-    return new Participant(guard, keeper, timeoutMs);
+    return new Participant(guard, this.#keeper, timeoutMs);
   }
 }
 

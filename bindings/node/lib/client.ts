@@ -27,7 +27,7 @@ import { fromNative } from './errors.js';
 import { closed, open, opened } from './exit.js';
 import { LockGuard } from './guards.js';
 import { Lease } from './held.js';
-import { Keeper } from './keeper.js';
+import type { Keeper } from './keeper.js';
 import { startLimits } from './limits.js';
 import type { Limited } from './limits.js';
 import { call, native, run } from './native.js';
@@ -189,7 +189,7 @@ export class Client implements AsyncDisposable {
   readonly #core: native.Core;
   readonly #picks: Picks;
   readonly #pick: (service: string) => number;
-  readonly #keeper = new Keeper();
+  readonly #keeper: Keeper = new Set();
 
   /** Does not connect yet: see `connected`. `servers`: `host:port` of each server of one cluster, in
    * any order, as an array or separated by commas; by default `QUORATE_ENDPOINTS`, or else `127.0.0.1:2379`. */
@@ -234,11 +234,10 @@ export class Client implements AsyncDisposable {
   /** Ends everything this client does for the program: instances are deregistered, and iterators end.
    * Afterwards every call fails with `ClosedError`. Withdrawn, it goes on in the background.
    *
-   * Every guard signals its loss. Those that the calling function has acquired are released, unless it may run
-   * twice. One with a function, as of `withLock`, passes on when that ends; any other at the latest after its TTL. */
+   * Every guard signals its loss. One with a function, as of `withLock`, passes on when that ends; any other when it is
+   * released, and at the latest after its TTL. */
   async close(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
-    this.#keeper.closeFor(Client.prototype.close);
     this.#core.noteExitCode(Number(process.exitCode ?? 0));
     // An aborted signal cancels only the wait.
     if (signal?.aborted) this.#core.close(undefined).catch(() => {});
@@ -247,7 +246,6 @@ export class Client implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#keeper.closeFor(Client.prototype[Symbol.asyncDispose]);
     await this.close();
   }
 
@@ -360,8 +358,7 @@ export class Client implements AsyncDisposable {
     const { shared, ttlMs, timeoutMs, limits, signal } = known(options, ['shared', 'ttlMs', 'timeoutMs', 'signal', 'limits']);
     // `null` also selects the default.
     const lock = { name, shared, ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
-    const keeper = this.#keeper.forCallerOf(Client.prototype.lock);
-    return new LockGuard(await run((cancel) => this.#core.lock(lock, startLimits(limits), cancel), signal), keeper);
+    return new LockGuard(await run((cancel) => this.#core.lock(lock, startLimits(limits), cancel), signal), this.#keeper);
   }
 
   /** Calls `work` under the lock, unlocks when it has ended, and settles like it. A loss aborts `guard.signal`, and
@@ -379,8 +376,7 @@ export class Client implements AsyncDisposable {
   async tryLock(name: string, options?: LockMode & Ttl & Limited): Promise<LockGuard> {
     const { shared, ttlMs, limits, signal } = known(options, ['shared', 'ttlMs', 'signal', 'limits']);
     const lock = { name, shared, ttlMs: ttlMs ?? undefined };
-    const keeper = this.#keeper.forCallerOf(Client.prototype.tryLock);
-    return new LockGuard(await run((cancel) => this.#core.tryLock(lock, startLimits(limits), cancel), signal), keeper);
+    return new LockGuard(await run((cancel) => this.#core.tryLock(lock, startLimits(limits), cancel), signal), this.#keeper);
   }
 
   /** Waits for one of `limit` permits, in the order of arrival; `timeoutMs: 0` tries once. Rejects with
@@ -388,9 +384,8 @@ export class Client implements AsyncDisposable {
   async semaphore(name: string, limit: number | string, options?: Ttl & Timeout & Limited): Promise<LockGuard> {
     const { ttlMs, timeoutMs, limits, signal } = known(options, ['ttlMs', 'timeoutMs', 'signal', 'limits']);
     const permit = { name, limit: count('limit', limit), ttlMs: ttlMs ?? undefined, timeoutMs: timeoutMs ?? undefined };
-    const keeper = this.#keeper.forCallerOf(Client.prototype.semaphore);
     const guard = await run((cancel) => this.#core.lock(permit, startLimits(limits), cancel), signal);
-    return new LockGuard(guard, keeper, 'a permit of');
+    return new LockGuard(guard, this.#keeper, 'a permit of');
   }
 
   /** An election, in which leadership outlives a program that vanishes by `ttlMs`. */

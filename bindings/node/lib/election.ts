@@ -1,13 +1,12 @@
 /** Leader election. */
 
-import { inspect } from 'node:util';
 import type { Leader } from '../native/index.js';
-import { codeBehind } from './errors.js';
 import { Leadership } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
 import { callable, known } from './options.js';
+import { runTurns } from './runner.js';
 import { Stream } from './stream.js';
 import type { Bytes } from './txn.js';
 
@@ -37,12 +36,11 @@ export class Election {
   /** Waits to become the leader, in the order of arrival; others then see `value`. */
   async campaign(value: Bytes, options?: Timeout): Promise<Leadership> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    const keeper = this.#keeper.forCallerOf(Election.prototype.campaign);
     const leadership = await run(
       (cancel) => this.#core.campaign(this.name, value, this.#ttlMs, timeoutMs, startLimits(this.#limits), cancel),
       signal,
     );
-    return new Leadership(leadership, keeper);
+    return new Leadership(leadership, this.#keeper);
   }
 
   /**
@@ -50,37 +48,22 @@ export class Election {
    * campaigns again, also through outages, and when one of them is the cause of an error of `work`. When `work` otherwise
    * returns or throws while still leading, it resigns and settles likewise.
    * `signal` and closing the client stop `work` too, and then reject with `CancelledError` or `ClosedError`.
+   * SIGTERM and SIGINT stop `work` and end the process, unless the program listens for them.
    */
   async run<T>(work: (leadership: Leadership) => T, options?: LeadOptions): Promise<Awaited<T>> {
     const { value = '', signal } = known(options, ['value', 'signal']);
     callable('work', work);
-    const turns = call(() => this.#core.turns(this.name, value, this.#ttlMs, startLimits(this.#limits)));
-    for (;;) {
-      const turn = await run((cancel) => turns.next(cancel), signal);
-      const leadership = new Leadership(turn, this.#keeper);
-      // This wait also keeps the process alive.
-      leadership.waitLost({ signal }).catch((error) => leadership.interrupt(error));
-      const continues = (message?: string, number?: number): Promise<boolean> =>
-        run(() => turns.continues(turn, signal?.aborted === true, message, number), undefined);
-      const attempt = async (): Promise<[Awaited<T>] | undefined> => {
-        try {
-          const result = await work(leadership);
-          return (await continues()) ? undefined : [result];
-        } catch (error) {
-          const code = codeBehind(error);
-          if (!(await continues(code ? String(error) : inspect(error), code))) throw error;
-          // Stops the branches of the work that have not failed.
-          return void leadership.interrupt(error);
-        }
-      };
-      try {
-        const outcome = leadership.isLost || signal?.aborted ? undefined : await leadership.scope(attempt);
-        if (outcome) return outcome[0];
-      } finally {
-        // A resignation that fails goes on in the background.
-        await leadership.resign().catch(() => {});
-      }
-    }
+    const start = () => this.#core.leaderRunner(this.name, value, this.#ttlMs, startLimits(this.#limits));
+    let last: Promise<Awaited<T>> | undefined;
+    const lead = async (leadership: Leadership): Promise<unknown> => {
+      const working = Promise.resolve(leadership).then(work) as Promise<Awaited<T>>;
+      // This stops the branches of the work that have not failed.
+      await working.catch((error) => leadership.interrupt(error));
+      if (!leadership.isLost) last = working;
+      return working;
+    };
+    await runTurns(start, ({ guard }) => new Leadership(guard, this.#keeper), lead, signal, true);
+    return last as Promise<Awaited<T>>;
   }
 
   /** Who leads now; `null` if nobody does. */

@@ -1,8 +1,9 @@
 /** Guards: handles that have a fencing token and offer fenced writes. */
 
+import { inspect } from 'node:util';
 import type { PutResult, TxnResult } from '../native/index.js';
 import { withChildren } from './children.js';
-import { causes, isOutage, LockLostError, summary } from './errors.js';
+import { causes, codeBehind, isError, isOutage, LockLostError, summary } from './errors.js';
 import { Held } from './held.js';
 import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
@@ -11,8 +12,8 @@ import { type RegisterOptions, type Registration, register } from './registratio
 import { type Bytes, type PutOptions, type Txn, transaction, writing } from './txn.js';
 
 /** Something held by one key with a lease. It is lost when no server responds for the lease's TTL. */
-abstract class Fenced extends Held {
-  readonly #guard: native.Guard | native.Leadership;
+export abstract class Fenced extends Held {
+  readonly #guard: native.Guard;
   readonly #kind: string;
   /** The key that stands for this holder. */
   readonly key: Buffer;
@@ -20,7 +21,7 @@ abstract class Fenced extends Held {
   readonly token: number;
 
   /** @internal */
-  constructor(guard: native.Guard | native.Leadership, keeper: Keeper, kind: string) {
+  constructor(guard: native.Guard, keeper: Keeper, kind: string) {
     super(guard, keeper);
     this.#guard = guard;
     this.#kind = kind;
@@ -41,9 +42,19 @@ abstract class Fenced extends Held {
     return run((cancel) => this.#guard.txn(transaction(txn), cancel), signal);
   }
 
-  /** @internal */
-  override releaseAtClose(): void {
-    this.#guard.releaseAtClose();
+  /** @internal Calls a job, and gives the next turn of its lane. */
+  async completeAfter(job: (guard: this) => unknown): Promise<native.Turn | undefined | null> {
+    const failure: Parameters<native.Guard['complete']> = await this.scope(job).then(
+      () => [],
+      (error) =>
+        this.isOrderlyEnd(error) ? [] : [summary(error), isError(error) ? inspect(error) : '', codeBehind(error)],
+    );
+    return this.giveUp(() => this.#guard.complete(...failure), undefined);
+  }
+
+  /** @internal Whether an error of the work only reports that it has stopped as it was asked to. */
+  isOrderlyEnd(_error: unknown): boolean {
+    return false;
   }
 
   /** @internal Calls `work`, and keeps the guard renewed until it is released, also after a loss. Child processes that
@@ -107,13 +118,13 @@ export class LockGuard extends Fenced implements AsyncDisposable {
 
 /** Leadership of an election. */
 export class Leadership extends Fenced implements AsyncDisposable {
-  readonly #leadership: native.Leadership;
+  readonly #leadership: native.Guard;
   readonly #keeper: Keeper;
   /** The election's name. */
   readonly name: string;
 
   /** @internal */
-  constructor(leadership: native.Leadership, keeper: Keeper) {
+  constructor(leadership: native.Guard, keeper: Keeper) {
     super(leadership, keeper, 'leadership of');
     this.#leadership = leadership;
     this.#keeper = keeper;
@@ -135,7 +146,7 @@ export class Leadership extends Fenced implements AsyncDisposable {
   /** Hands leadership to the next candidate. Does nothing the second time. Rejects with `LockLostError` if
    * it was lost before. */
   async resign(options?: Waiting): Promise<void> {
-    await this.giveUp((cancel) => this.#leadership.resign(cancel), options);
+    await this.giveUp((cancel) => this.#leadership.unlock(cancel), options);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -177,12 +188,7 @@ export abstract class Finishable extends Fenced implements AsyncDisposable {
     this.#guard.setError(summary(error));
   }
 
-  /** @internal Whether an error of the work only reports that it has stopped as it was asked to. */
-  isOrderlyEnd(_error: unknown): boolean {
-    return false;
-  }
-
-  #end(how: (cancel: native.Cancel | undefined) => Promise<unknown>, options: Waiting | undefined): Promise<void> {
+  #end(how: (cancel: native.Cancel | undefined) => Promise<void>, options: Waiting | undefined): Promise<void> {
     return this.giveUp((cancel) => {
       const end = how(cancel);
       this.#ended = true;

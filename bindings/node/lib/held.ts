@@ -8,6 +8,7 @@ import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
 import { known } from './options.js';
 import type { Duration } from './options.js';
+import { testing } from './testing.js';
 
 /** Waits until something happens or the time is up. */
 export interface WaitingLost extends Waiting {
@@ -39,7 +40,8 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
     super();
     this.#losable = losable;
     this.#keeper = keeper;
-    keeper.keep(this);
+    keeper.add(this);
+    testing()?.track(this);
     (this as EventEmitter).on('newListener', (name) => {
       if (name === event) this.watch();
     });
@@ -59,23 +61,20 @@ export abstract class Kept<Events extends Record<keyof Events, unknown[]>> exten
 
   /** From then on only the program's own variables keep it: whatever comes of the call, it is gone, or
    * given up in the background. */
-  protected async giveUp(
-    how: (cancel: native.Cancel | undefined) => Promise<unknown>,
+  protected async giveUp<T>(
+    how: (cancel: native.Cancel | undefined) => Promise<T>,
     options: Waiting | undefined,
-  ): Promise<void> {
+  ): Promise<T> {
     const { signal } = known(options, ['signal']);
-    const begin = (cancel: native.Cancel | undefined): Promise<unknown> => {
+    const begin = (cancel: native.Cancel | undefined): Promise<T> => {
       const end = how(cancel);
-      this.#keeper.release(this);
+      this.#keeper.delete(this);
       return end;
     };
     // A signal cancels only the wait, also one that is already aborted.
     if (signal?.aborted) begin(undefined).catch(() => {});
-    await run(begin, signal);
+    return run(begin, signal);
   }
-
-  /** @internal Its owner is about to close the client. Only a guard needs to know. */
-  releaseAtClose(): void {}
 
   /** Tells whom it concerns. */
   protected abstract gone(): void;

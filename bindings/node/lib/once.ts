@@ -47,13 +47,12 @@ export class Once {
    * if the time is older than the job's records. */
   async acquire(options?: Timeout): Promise<Run | null> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    const keeper = this.#keeper.forCallerOf(Once.prototype.acquire);
     const guard = await run(
       (cancel) =>
         this.#core.acquireRun(this.name, this.#scheduledMs, this.#ttlMs, timeoutMs, startLimits(this.#limits), cancel),
       signal,
     );
-    return guard ? new Run(guard, keeper) : null;
+    return guard ? new Run(guard, this.#keeper) : null;
   }
 
   /** Acquires the run and calls `job`, as the client's `runOnce` does. */

@@ -31,6 +31,7 @@ const ROUTED = 1 << 6;
 
 /** The ways to report a pick. */
 interface Reporter {
+  picker: native.Picker;
   report: ReturnType<native.Picker['reportFunction']>;
   finish: ReturnType<native.Picker['finishFunction']>;
 }
@@ -122,6 +123,12 @@ export class Pick implements Disposable {
   /** @internal */
   get routing(): native.Routing {
     return this.#routing;
+  }
+
+  /** Whether to make a retry with this pick: its instance is not an excluded one, and the service's retry budget
+   * allows it. Takes the retry out of that budget if so. */
+  mayRetry(): boolean {
+    return this.#reporter.picker.mayRetry(this.#ticket);
   }
 
   /** Says how the call went; only the first report counts. */
@@ -219,7 +226,7 @@ export class Picks {
 
   constructor(core: native.Core) {
     this.#picker = core.picker();
-    this.#reporter = { report: this.#picker.reportFunction(), finish: this.#picker.finishFunction() };
+    this.#reporter = { picker: this.#picker, report: this.#picker.reportFunction(), finish: this.#picker.finishFunction() };
     this.#routingPlace = this.#picker.routingPlaceFunction();
     this.matchHost = core.matchHostFunction();
     this.attempts = core.attemptsFunction();

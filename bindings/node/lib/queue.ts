@@ -86,9 +86,8 @@ export class Queue {
   /** Waits for the next item and claims it. Rejects with `TimeoutError` after `timeoutMs`; 0 tries once. */
   async claim(options?: Timeout): Promise<Claim> {
     const { timeoutMs, signal } = known(options, ['timeoutMs', 'signal']);
-    const keeper = this.#keeper.forCallerOf(Queue.prototype.claim);
     const claimed = await run((cancel) => this.#queue.claim(timeoutMs, startLimits(this.#limits), cancel), signal);
-    return new Claim(claimed, keeper);
+    return new Claim(claimed, this.#keeper);
   }
 
   /** Calls `handler` for each item, through any outage, until it is stopped. Acknowledges the item when that returns.
@@ -97,7 +96,7 @@ export class Queue {
   async run(handler: (claim: Claim) => unknown, options?: WorkerOptions): Promise<void> {
     const { signal, ...settings } = known(options, ['concurrency', 'retryDelayMs', 'maxRetryDelayMs', 'signal']);
     const start = () => this.#queue.runner(settings, startLimits(this.#limits));
-    await runTurns(start, (turn) => new Claim(turn as native.Claimed, this.#keeper), handler, signal);
+    await runTurns(start, (turn) => new Claim(turn, this.#keeper), handler, signal);
   }
 
   /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;
@@ -191,11 +190,12 @@ export class Claim extends Finishable {
   readonly lastError: string | null;
 
   /** @internal */
-  constructor({ guard, item }: native.Claimed, keeper: Keeper) {
-    super(guard, keeper, 'the claim on an item of the queue');
+  constructor(turn: native.Turn, keeper: Keeper) {
+    super(turn.guard, keeper, 'the claim on an item of the queue');
+    const item = turn.item as QueueItem;
     ({ value: this.value, name: this.name, priority: this.priority, deliveries: this.deliveries } = item);
     this.lastError = item.lastError;
-    this.#guard = guard;
+    this.#guard = turn.guard;
   }
 
   /** Returns the item to the queue, or sets it aside after its last delivery. Does nothing once the claim has ended.

@@ -35,7 +35,7 @@ export function addressText(address: string | number): string {
 
 /** Registers an instance through a client or a leadership. */
 export async function register(
-  registrar: native.Core | native.Leadership,
+  registrar: native.Core | native.Guard,
   keeper: Keeper,
   service: string,
   address: string | number,

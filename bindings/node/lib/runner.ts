@@ -1,10 +1,10 @@
-/** The loop behind the `run` of a queue, a schedule and a group of partitions. */
+/** The lanes of every `run`. The core's runner starts them, and decides what a job's end does. */
 
-import { inspect } from 'node:util';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { isGeneratorFunction } from 'node:util/types';
 import { subscribe } from './adapters/signals.js';
-import { codeBehind, InvalidArgumentError, summary } from './errors.js';
-import type { Finishable } from './guards.js';
+import { CancelledError, InvalidArgumentError } from './errors.js';
+import type { Fenced } from './guards.js';
 import { call, type native, run } from './native.js';
 import { callable } from './options.js';
 
@@ -15,12 +15,14 @@ export interface Stoppable {
   signal?: AbortSignal | undefined;
 }
 
-/** Calls `work` for each turn of the runner that `start` returns, with the guard that `deliver` makes of the turn. */
-export async function runTurns<G extends Finishable>(
+/** Calls `work` for each turn of the runner that `start` returns, with the guard that `deliver` makes of the turn.
+ * `concludes`: `run` has a result, so it cannot resolve at a signal. */
+export async function runTurns<G extends Fenced>(
   start: () => native.Runner,
   deliver: (turn: native.Turn) => G,
   work: (guard: G) => unknown,
   signal: AbortSignal | undefined,
+  concludes = false,
 ): Promise<void> {
   callable('argument of run', work);
   if (isGeneratorFunction(work)) {
@@ -31,54 +33,32 @@ export async function runTurns<G extends Finishable>(
   if (signal?.aborted) stop();
   signal?.addEventListener('abort', stop);
 
-  const lane = async (): Promise<void> => {
-    const inProgress = new Set<Promise<void>>();
-    try {
-      for (;;) {
-        const turn = await run(() => runner.next(), undefined);
-        if (!turn) return;
-        const working: Promise<void> = workOn(runner, turn.guard, deliver(turn), work).finally(() =>
-          inProgress.delete(working),
-        );
-        if (runner.isOpenEnded) inProgress.add(working);
-        else await working;
-      }
-    } finally {
-      await Promise.allSettled(inProgress);
-    }
+  const lane = async (first: native.Turn): Promise<void> => {
+    for (let turn: native.Turn | undefined | null = first; turn; ) turn = await deliver(turn).completeAfter(work);
   };
-  const lanes = Promise.allSettled(Array.from({ length: runner.lanes }, lane));
+  const dispatch = async (): Promise<void> => {
+    const next = () => run(() => runner.next(), undefined);
+    for (let turn = await next(); turn; turn = await next()) void lane(turn);
+  };
+  const ended = dispatch();
+  let isEnding = false;
   const drain = async (isFatal: boolean): Promise<unknown> => {
+    isEnding ||= isFatal;
     if (isFatal) stop();
-    return lanes;
+    return Promise.allSettled([ended]);
   };
   const subscriptions = (['SIGTERM', 'SIGINT'] as const).map((name) =>
-    subscribe(name, { stop: drain, onlyIfFatal: false, endsAtSecondSignal: true }),
+    subscribe(name, { stop: drain, onlyIfFatal: concludes, endsAtSecondSignal: true }),
   );
-  const ends = await lanes;
-  for (const unsubscribe of subscriptions) unsubscribe();
-  signal?.removeEventListener('abort', stop);
-  for (const end of ends) if (end.status === 'rejected') throw end.reason;
-}
-
-async function workOn<G extends Finishable>(
-  runner: native.Runner,
-  turn: native.Guard,
-  guard: G,
-  work: (guard: G) => unknown,
-): Promise<void> {
-  // This wait keeps the process alive.
-  guard.waitLost().catch(() => {});
-  let hasFailed = false;
-  const attempt = async (): Promise<void> => {
-    try {
-      await work(guard);
-    } catch (error) {
-      if (guard.isOrderlyEnd(error)) return;
-      hasFailed = true;
-      await runner.failed(turn, summary(error), inspect(error), codeBehind(error));
-      throw error;
-    }
-  };
-  await guard.finishAfter(attempt).catch((error) => hasFailed || runner.unconfirmed(turn, summary(error)));
+  try {
+    await ended;
+  } catch (error) {
+    if (!(error instanceof CancelledError)) throw error;
+    // The signal ends the process once the other loops have drained, which an unhandled rejection would cut short.
+    if (isEnding) await sleep(2 ** 31 - 1);
+    throw new CancelledError(error.message, { cause: signal?.reason });
+  } finally {
+    for (const unsubscribe of subscriptions) unsubscribe();
+    signal?.removeEventListener('abort', stop);
+  }
 }

@@ -16,7 +16,7 @@ export interface ScheduleOptions extends Limited {
   graceMs?: Duration | undefined;
   /** Lets a run start while earlier ones go on. By default, a time that comes during a run counts as missed. */
   overlap?: boolean | undefined;
-  /** Milliseconds after this program's death until another replica takes over; 10,000 by default. */
+  /** Milliseconds after this program's death until another replica takes over; 60,000 by default. */
   ttlMs?: Duration | undefined;
 }
 

@@ -140,9 +140,9 @@ export declare class Core {
   /** Takes a lock or a permit if that needs no wait. */
   tryLock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Waits to become the leader. */
-  campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Leadership>
+  campaign(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** The turns of `election.run`. */
-  turns(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, limits?: Limits | undefined | null): Turns
+  leaderRunner(name: string, value: string | Uint8Array, ttlMs?: number | undefined | null, limits?: Limits | undefined | null): Runner
   /** Who leads now. */
   leader(name: string, cancel?: Cancel | undefined | null): Promise<Leader | undefined | null>
   /** The leader there is, then every new leader and every new value. */
@@ -219,58 +219,34 @@ export declare class Core {
   serverStatus(cancel?: Cancel | undefined | null): Promise<Array<ServerStatus>>
 }
 
-/** r" A held lock, permit, barrier, claim, run, partition or participant of a double barrier. */
+/** A held lock, permit, leadership, barrier, claim, run, partition or participant of a double barrier. */
 export declare class Guard {
-  /** The name of the lock or election. */
-  get name(): string
-  /** The key that stands for this holder. */
-  get key(): Buffer
-  /** The fencing token. */
-  get token(): number
-  /** Has the client's `close` release it. */
-  releaseAtClose(): void
-  /** Keeps it renewed until it is released, also after a loss. */
-  setScoped(): void
-  /** Writes a key if this is still held. */
-  put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
-  /** Runs a transaction if this is still held. */
-  txn(txn: Transaction, cancel?: Cancel | undefined | null): Promise<TxnResult>
   /** Whether it is lost. */
   isLost(): boolean
   /** `true` when it is lost; `false` when the time is up or it was given up. */
   waitLost(timeoutMs: number | undefined | null, background: boolean, cancel?: Cancel | undefined | null): Promise<boolean>
   /** Gives it up; does nothing the second time. */
   unlock(cancel?: Cancel | undefined | null): Promise<undefined>
-  /** Acknowledges a claim, records a run as done, or leaves a double barrier. */
-  finish(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
-  /** Names the error of the work. A released item keeps it; a finished run counts as failed. */
-  setError(error: string): void
-  /** Sets how long a claim's item waits after its release. */
-  setDelay(delayMs: number): void
-}
-
-/** r" Leadership that is held. */
-export declare class Leadership {
-  /** The name of the lock or election. */
+  /** The recipe's name. */
   get name(): string
   /** The key that stands for this holder. */
   get key(): Buffer
   /** The fencing token. */
   get token(): number
-  /** Has the client's `close` release it. */
-  releaseAtClose(): void
   /** Keeps it renewed until it is released, also after a loss. */
   setScoped(): void
   /** Writes a key if this is still held. */
   put(key: string | Uint8Array, value: string | Uint8Array, options: Put, cancel?: Cancel | undefined | null): Promise<PutResult>
   /** Runs a transaction if this is still held. */
   txn(txn: Transaction, cancel?: Cancel | undefined | null): Promise<TxnResult>
-  /** Whether it is lost. */
-  isLost(): boolean
-  /** `true` when it is lost; `false` when the time is up or it was given up. */
-  waitLost(timeoutMs: number | undefined | null, background: boolean, cancel?: Cancel | undefined | null): Promise<boolean>
-  /** Gives it up; does nothing the second time. */
-  resign(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Acknowledges a claim, records a run as done, or leaves a double barrier. */
+  finish(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Ends a job, and gives the next turn of its lane. A failure has a summary, and may have the number of an error code. */
+  complete(summary?: string | undefined | null, trace?: string | undefined | null, number?: number | undefined | null): Promise<Turn | undefined | null>
+  /** Names the error of the work. A released item keeps it; a finished run counts as failed. */
+  setError(error: string): void
+  /** Sets how long a claim's item waits after its release. */
+  setDelay(delayMs: number): void
   /** Changes what others see of the leader. */
   proclaim(value: string | Uint8Array, cancel?: Cancel | undefined | null): Promise<undefined>
   /** Registers an instance for as long as this leadership lasts. */
@@ -326,6 +302,8 @@ export declare class Picker {
    * the complement of a place that it has to fill from `routing` first.
    */
   routingPlaceFunction(): () => number
+  /** Whether to make a retry with this pick; takes it out of the service's budget if so. */
+  mayRetry(ticket: number): boolean
   /** The routing of the latest pick. */
   routing(): Routing | null
   /** A function that reports an adapter's attempt or a refusal, and does nothing the second time. */
@@ -342,7 +320,7 @@ export declare class Queue {
   /** Adds an item; gives `false` if its idempotency key was used before. */
   put(value: string | Uint8Array, item: ItemDescription, cancel?: Cancel | undefined | null): Promise<boolean>
   /** Waits for the next item and claims it. */
-  claim(timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Claimed>
+  claim(timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Turn>
   /** The loop of one call of `run`. */
   runner(settings: RunSettings, limits?: Limits | undefined | null): Runner
   /** Opens a conditional queue. */
@@ -389,18 +367,10 @@ export declare class Registration {
 
 /** The turns of one call of `run`. */
 export declare class Runner {
-  /** The number of turns that may run at once. */
-  get lanes(): number
-  /** Whether the one lane only starts the turns, and waits for none of them. */
-  get isOpenEnded(): boolean
   /** Starts no more turns. */
   stop(): void
-  /** Waits for the next turn, through any outage; gives nothing after a stop. */
+  /** Waits for the first turn of a new lane; gives nothing once the loop has ended. */
   next(): Promise<Turn | undefined | null>
-  /** Logs the function's error, and notes its summary. `number` is that of the error code behind it. */
-  failed(turn: Guard, summary: string, message: string, number?: number | undefined | null): Promise<undefined>
-  /** Logs that a turn's completion has failed. */
-  unconfirmed(turn: Guard, message: string): void
 }
 
 /** A job and its times. */
@@ -457,14 +427,6 @@ export declare class Tenure {
   waitStopping(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<boolean>
 }
 
-/** The turns of a leader. */
-export declare class Turns {
-  /** Waits for the next turn, through any outage. */
-  next(cancel?: Cancel | undefined | null): Promise<Leadership>
-  /** Whether only the turn has ended. A failure has a message, and may have the number of an error code. */
-  continues(turn: Leadership, isStopped: boolean, message?: string | undefined | null, number?: number | undefined | null): Promise<boolean>
-}
-
 /** An address without the padding or the URL's parts that `register` also accepts. */
 export declare function bareAddress(text: string): string
 
@@ -494,14 +456,6 @@ export interface Candidate {
   keys: Array<string>
   /** The value of each key; `null` if the accepted snapshot has the same. */
   values: Array<Buffer | undefined | null>
-}
-
-/** A claimed item. */
-export interface Claimed {
-  /** The guard of the claim. */
-  guard: Guard
-  /** The item. */
-  item: QueueItem
 }
 
 /**
@@ -1219,9 +1173,9 @@ export interface Transaction {
   otherwise: Array<Operation>
 }
 
-/** One call of the program's function. */
+/** A guard with its subject. */
 export interface Turn {
-  /** The guard of the claim, run or partition. */
+  /** The guard of the claim, run, partition or leadership. */
   guard: Guard
   /** The item, in a queue. */
   item?: QueueItem

@@ -6,16 +6,16 @@ use quorate_bridge::Holding;
 use crate::arguments::milliseconds;
 use crate::errors::{Result, raise};
 
-/// Declares how a handle tells of its loss and is given up. It has the fields `holding` and
+/// Declares how a handle tells of its loss and is given up. It has a field with its `Holding`, and
 /// `deliveries`; where it is used `Env`, `PromiseRaw`, `Cancel` and `Pending` are known.
 macro_rules! held {
-    ($handle:ident, $give_up:ident: $how:path) => {
+    ($handle:ident, $($holding:ident).+, $give_up:ident: $how:path) => {
         #[napi]
         impl $handle {
             /// Whether it is lost.
             #[napi]
             pub fn is_lost(&self) -> Result<bool> {
-                self.holding.is_lost().map_err(|error| raise(&error))
+                self.$($holding).+.is_lost().map_err(|error| raise(&error))
             }
 
             /// `true` when it is lost; `false` when the time is up or it was given up.
@@ -28,7 +28,7 @@ macro_rules! held {
                 cancel: Option<&Cancel>,
             ) -> Result<PromiseRaw<'env, bool>> {
                 let pending = Pending::background(background);
-                let lost = crate::held::loss(&self.holding, timeout_ms)?;
+                let lost = crate::held::loss(&self.$($holding).+, timeout_ms)?;
                 self.deliveries.start(env, pending, cancel, lost)
             }
 
@@ -40,7 +40,7 @@ macro_rules! held {
                 cancel: Option<&Cancel>,
             ) -> Result<PromiseRaw<'env, ()>> {
                 self.deliveries
-                    .call(env, cancel, self.holding.give_up($how))
+                    .call(env, cancel, self.$($holding).+.give_up($how))
             }
         }
     };

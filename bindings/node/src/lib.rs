@@ -6,7 +6,7 @@
 //! - [`delivery`]: how their results reach the event loop, as promises;
 //! - [`stream`], [`locks`], [`registration`], [`held`]: handles of what is read from or held;
 //! - [`queue`], [`schedule`], [`partitions`], [`config`]: handles of work queues, schedules, partitions and live configuration;
-//! - [`runner`], [`turns`]: the loops behind `run`;
+//! - [`runner`]: the loop behind `run`;
 //! - [`pick`]: the hot path;
 //! - [`policy`]: routing decisions, admission and baggage;
 //! - [`arguments`], [`options`], [`txn`], [`values`], [`errors`]: translation in both directions;
@@ -45,6 +45,5 @@ mod serving;
 mod signals;
 mod socket;
 mod stream;
-mod turns;
 mod txn;
 mod values;

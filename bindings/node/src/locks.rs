@@ -1,13 +1,13 @@
-//! Locks, leaderships and leases that are held.
+//! Guards and leases that are held.
 
 use std::rc::Rc;
 
-use futures::FutureExt;
 use napi::bindgen_prelude::{BigInt, BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::lock::{Fence, LockGuard};
-use quorate::{Error, ErrorCode, Worker, election, lease};
+use quorate::runner::{Failure, Outcome};
+use quorate::{ErrorCode, lease};
 use quorate_bridge::Holding;
 
 use crate::arguments::{Bytes, Text, milliseconds};
@@ -16,116 +16,98 @@ use crate::errors::{Result, of_node, raise};
 use crate::held::held;
 use crate::options::InstanceDescription;
 use crate::registration::Registration;
+use crate::runner::Turn;
 use crate::txn::{Put, Transaction};
 use crate::values::{PutResult, TxnResult};
 
-/// Declares the handle of what one of many holds, by a key that stands for it.
-macro_rules! fenced {
-    ($(#[$doc:meta])* $handle:ident: $held:ty) => {
-        $(#[$doc])*
-        #[napi]
-        pub struct $handle {
-            name: String,
-            key: Vec<u8>,
-            token: i64,
-            pub(crate) fence: Fence,
-            holding: Holding<$held>,
-            deliveries: Rc<Deliveries>,
-        }
+/// A held lock, permit, leadership, barrier, claim, run, partition or participant of a double barrier.
+#[napi]
+pub struct Guard {
+    guard: quorate_bridge::Guard,
+    fence: Fence,
+    deliveries: Rc<Deliveries>,
+}
+held!(Guard, guard.holding, unlock: LockGuard::unlock);
 
-        impl $handle {
-            pub(crate) fn new(env: &Env, held: $held) -> Result<Self> {
-                let (lost, fence) = (held.lost(), held.fence());
-                fence.set_worker(Some(Worker::current()));
-                fence.set_collectable();
-                Ok(Self {
-                    name: held.name().to_owned(),
-                    key: held.key().to_vec(),
-                    token: held.token(),
-                    fence,
-                    holding: Holding::new(held, lost),
-                    deliveries: Deliveries::of(env)?,
-                })
-            }
-        }
-
-        impl IntoJs for $held {
-            fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-                give(env, $handle::new(env, self)?)
-            }
-        }
-
-        #[napi]
-        impl $handle {
-            /// The name of the lock or election.
-            #[napi(getter)]
-            pub fn name(&self) -> &str {
-                &self.name
-            }
-
-            /// The key that stands for this holder.
-            #[napi(getter)]
-            pub fn key<'env>(&self, env: &'env Env) -> Result<BufferSlice<'env>> {
-                BufferSlice::copy_from(env, &self.key).map_err(of_node)
-            }
-
-            /// The fencing token.
-            #[napi(getter)]
-            pub fn token(&self) -> i64 {
-                self.token
-            }
-
-            /// Has the client's `close` release it.
-            #[napi]
-            pub fn release_at_close(&self) {
-                self.fence.release_at_close();
-            }
-
-            /// Keeps it renewed until it is released, also after a loss.
-            #[napi]
-            pub fn set_scoped(&self) {
-                self.fence.set_scoped();
-            }
-
-            /// Writes a key if this is still held.
-            #[napi]
-            pub fn put<'env>(
-                &self,
-                env: &'env Env,
-                #[napi(ts_arg_type = "string | Uint8Array")] key: Bytes,
-                #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
-                options: Put,
-                cancel: Option<&Cancel>,
-            ) -> Result<PromiseRaw<'env, PutResult<'env>>> {
-                let (fence, options) = (self.fence.clone(), options.options()?);
-                let put = async move { fence.put_with(key.0, value.0, options).await };
-                self.deliveries.start(env, Pending::KeepsAlive, cancel, put)
-            }
-
-            /// Runs a transaction if this is still held.
-            #[napi]
-            pub fn txn<'env>(
-                &self,
-                env: &'env Env,
-                txn: Transaction,
-                cancel: Option<&Cancel>,
-            ) -> Result<PromiseRaw<'env, TxnResult<'env>>> {
-                let (fence, txn) = (self.fence.clone(), txn.txn()?);
-                let txn = async move { fence.txn(txn).await };
-                self.deliveries.start(env, Pending::KeepsAlive, cancel, txn)
-            }
-        }
-    };
+impl Guard {
+    pub(crate) fn new(env: &Env, guard: quorate_bridge::Guard) -> Result<Self> {
+        let fence = guard.fence().map_err(|error| raise(&error))?.clone();
+        fence.set_collectable();
+        let deliveries = Deliveries::of(env)?;
+        Ok(Self {
+            guard,
+            fence,
+            deliveries,
+        })
+    }
 }
 
-fenced! {
-    /// A held lock, permit, barrier, claim, run, partition or participant of a double barrier.
-    Guard: LockGuard
+impl IntoJs for LockGuard {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, Guard::new(env, quorate_bridge::Guard::new(self))?)
+    }
 }
-held!(Guard, unlock: LockGuard::unlock);
+
+impl IntoJs for Option<LockGuard> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        self.map_or_else(|| give(env, None::<Guard>), |guard| guard.into_js(env))
+    }
+}
 
 #[napi]
 impl Guard {
+    /// The recipe's name.
+    #[napi(getter)]
+    pub fn name(&self) -> &str {
+        &self.guard.name
+    }
+
+    /// The key that stands for this holder.
+    #[napi(getter)]
+    pub fn key<'env>(&self, env: &'env Env) -> Result<BufferSlice<'env>> {
+        BufferSlice::copy_from(env, &self.guard.key).map_err(of_node)
+    }
+
+    /// The fencing token.
+    #[napi(getter)]
+    pub fn token(&self) -> i64 {
+        self.guard.token
+    }
+
+    /// Keeps it renewed until it is released, also after a loss.
+    #[napi]
+    pub fn set_scoped(&self) {
+        self.fence.set_scoped();
+    }
+
+    /// Writes a key if this is still held.
+    #[napi]
+    pub fn put<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string | Uint8Array")] key: Bytes,
+        #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
+        options: Put,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, PutResult<'env>>> {
+        let (fence, options) = (self.fence.clone(), options.options()?);
+        let put = async move { fence.put_with(key.0, value.0, options).await };
+        self.deliveries.call(env, cancel, Ok(put))
+    }
+
+    /// Runs a transaction if this is still held.
+    #[napi]
+    pub fn txn<'env>(
+        &self,
+        env: &'env Env,
+        txn: Transaction,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, TxnResult<'env>>> {
+        let (fence, txn) = (self.fence.clone(), txn.txn()?);
+        let txn = async move { fence.txn(txn).await };
+        self.deliveries.call(env, cancel, Ok(txn))
+    }
+
     /// Acknowledges a claim, records a run as done, or leaves a double barrier.
     #[napi]
     pub fn finish<'env>(
@@ -135,8 +117,31 @@ impl Guard {
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
         let timeout = timeout_ms.map(milliseconds).transpose()?;
+        let finished = self.guard.holding.finish(timeout);
+        self.deliveries.call(env, cancel, finished)
+    }
+
+    /// Ends a job, and gives the next turn of its lane. A failure has a summary, and may have the number of an error code.
+    #[napi]
+    pub fn complete<'env>(
+        &self,
+        env: &'env Env,
+        summary: Option<String>,
+        trace: Option<String>,
+        number: Option<u16>,
+    ) -> Result<PromiseRaw<'env, Option<Turn<'env>>>> {
+        let (code, trace) = (
+            number.and_then(ErrorCode::from_number),
+            trace.unwrap_or_default(),
+        );
+        let failure = summary.map(|summary| Failure {
+            code,
+            summary,
+            trace,
+        });
+        let outcome = failure.map_or(Outcome::Returned, Outcome::Failed);
         self.deliveries
-            .call(env, cancel, self.holding.finish(timeout))
+            .call(env, None, self.guard.complete(outcome))
     }
 
     /// Names the error of the work. A released item keeps it; a finished run counts as failed.
@@ -151,22 +156,7 @@ impl Guard {
         let delay = milliseconds(delay_ms)?;
         self.fence.set_delay(delay).map_err(|error| raise(&error))
     }
-}
 
-impl IntoJs for Option<LockGuard> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self.map(|held| Guard::new(env, held)).transpose()?)
-    }
-}
-
-fenced! {
-    /// Leadership that is held.
-    Leadership: election::Leadership
-}
-held!(Leadership, resign: election::Leadership::resign);
-
-#[napi]
-impl Leadership {
     /// Changes what others see of the leader.
     #[napi]
     pub fn proclaim<'env>(
@@ -175,17 +165,9 @@ impl Leadership {
         #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
-        let name = self.name.clone();
-        let proclaimed = self.holding.using(
-            |leadership| async { leadership.proclaim(value.0).await }.boxed(),
-            move || {
-                Error::new(
-                    ErrorCode::LockLost,
-                    format!("leadership of \"{name}\" was already resigned"),
-                )
-            },
-        );
-        self.deliveries.call(env, cancel, proclaimed)
+        let fence = self.fence.clone();
+        let proclaimed = async move { fence.proclaim(value.0).await };
+        self.deliveries.call(env, cancel, Ok(proclaimed))
     }
 
     /// Registers an instance for as long as this leadership lasts.
@@ -201,8 +183,7 @@ impl Leadership {
         let registration = instance.registration(service.0)?.quiet();
         let fence = self.fence.clone();
         let registered = async move { fence.register(registration).await };
-        self.deliveries
-            .start(env, Pending::KeepsAlive, cancel, registered)
+        self.deliveries.call(env, cancel, Ok(registered))
     }
 }
 
@@ -214,7 +195,7 @@ pub struct Lease {
     holding: Holding<lease::Lease>,
     deliveries: Rc<Deliveries>,
 }
-held!(Lease, revoke: lease::Lease::revoke);
+held!(Lease, holding, revoke: lease::Lease::revoke);
 
 impl IntoJs for lease::Lease {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {

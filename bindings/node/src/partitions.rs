@@ -195,14 +195,7 @@ impl Tenure {
         timeout_ms: Option<f64>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, bool>> {
-        let (stopping, timeout) = (self.0.stopping(), timeout_ms.map(milliseconds).transpose()?);
-        let wait = async move {
-            let Some(timeout) = timeout else {
-                stopping.await;
-                return Ok(true);
-            };
-            Ok(tokio::time::timeout(timeout, stopping).await.is_ok())
-        };
+        let wait = (self.0).wait_stopping(timeout_ms.map(milliseconds).transpose()?);
         Deliveries::of(env)?.call(env, cancel, Ok(wait))
     }
 }

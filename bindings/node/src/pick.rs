@@ -295,6 +295,16 @@ impl Picker {
         })
     }
 
+    /// Whether to make a retry with this pick; takes it out of the service's budget if so.
+    #[napi]
+    pub fn may_retry(&self, ticket: f64) -> bool {
+        let picks = self.picks.borrow();
+        picks
+            .tickets
+            .get(ticket as u64)
+            .is_some_and(Pick::may_retry)
+    }
+
     /// The routing of the latest pick.
     #[napi]
     pub fn routing(&self) -> Option<Routing> {

@@ -11,8 +11,7 @@ use crate::arguments::{Bytes, Text, count, milliseconds, sixteen_bits};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::Result;
 use crate::limits::{self, Limits};
-use crate::locks::Guard;
-use crate::runner::Runner;
+use crate::runner::{Runner, Turn};
 use crate::values::{buffer, number};
 
 /// The settings of a queue; one that is left out follows the stored one.
@@ -90,26 +89,6 @@ impl IntoJs for Vec<queue::Item> {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         let items = self.into_iter().map(|item| QueueItem::new(env, item));
         give(env, items.collect::<Result<Vec<_>>>()?)
-    }
-}
-
-/// A claimed item.
-#[napi(object, object_from_js = false)]
-pub struct Claimed<'env> {
-    /// The guard of the claim.
-    pub guard: Guard,
-    /// The item.
-    pub item: QueueItem<'env>,
-}
-
-impl IntoJs for queue::UndeliveredClaim {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let (guard, item) = self.into_parts();
-        let claimed = Claimed {
-            guard: Guard::new(env, guard)?,
-            item: QueueItem::new(env, item)?,
-        };
-        give(env, claimed)
     }
 }
 
@@ -233,16 +212,13 @@ impl Queue {
         timeout_ms: Option<f64>,
         limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
-    ) -> Result<PromiseRaw<'env, Claimed<'env>>> {
+    ) -> Result<PromiseRaw<'env, Turn<'env>>> {
         let limits = limits::take(limits);
         let timeout = timeout_ms.map(milliseconds).transpose()?;
         self.run(env, cancel, |queue| async move {
             // An abort can still drop the result, which must not count as a delivery.
-            queue
-                .limits(limits)
-                .claim(timeout)
-                .await
-                .map(queue::Claim::undelivered)
+            let claim = queue.limits(limits).claim(timeout).await?;
+            Ok(Some(quorate_bridge::Granted::new(claim.undelivered())))
         })
     }
 

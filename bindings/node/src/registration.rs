@@ -41,7 +41,7 @@ pub struct Registration {
     holding: Listed,
     deliveries: Rc<Deliveries>,
 }
-held!(Registration, deregister: Registered::deregister);
+held!(Registration, holding, deregister: Registered::deregister);
 
 impl IntoJs for Registered {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {

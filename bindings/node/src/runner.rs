@@ -1,13 +1,13 @@
-//! The core's runner, for the `run` of a queue, a schedule and a group of partitions.
+//! The core's runner, for every `run`.
 
 use std::sync::Arc;
 
 use napi::bindgen_prelude::{Null, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
+use quorate::Error;
 use quorate::runner::{self, Subject};
-use quorate::worker_loop::Failure;
-use quorate::{Error, ErrorCode};
+use quorate_bridge::Granted;
 
 use crate::delivery::{Deliveries, IntoJs, give};
 use crate::errors::{Result, raise};
@@ -16,10 +16,10 @@ use crate::partitions::Tenure;
 use crate::queue::QueueItem;
 use crate::schedule::unix_milliseconds;
 
-/// One call of the program's function.
+/// A guard with its subject.
 #[napi(object, object_from_js = false)]
 pub struct Turn<'env> {
-    /// The guard of the claim, run or partition.
+    /// The guard of the claim, run, partition or leadership.
     pub guard: Guard,
     /// The item, in a queue.
     pub item: Option<QueueItem<'env>>,
@@ -29,9 +29,9 @@ pub struct Turn<'env> {
     pub tenure: Option<Tenure>,
 }
 
-impl IntoJs for Option<runner::Turn> {
+impl IntoJs for Option<Granted> {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let Some((guard, subject)) = self.map(runner::Turn::into_parts) else {
+        let Some((guard, subject)) = self.map(Granted::deliver) else {
             return give(env, Null);
         };
         let mut turn = Turn {
@@ -41,6 +41,7 @@ impl IntoJs for Option<runner::Turn> {
             tenure: None,
         };
         match subject {
+            Subject::None => {}
             Subject::Item(item) => turn.item = Some(QueueItem::new(env, item)?),
             Subject::Time(time) => turn.scheduled_ms = Some(unix_milliseconds(time)),
             Subject::Partition(tenure) => turn.tenure = Some(Tenure(tenure)),
@@ -61,54 +62,17 @@ impl Runner {
 
 #[napi]
 impl Runner {
-    /// The number of turns that may run at once.
-    #[napi(getter)]
-    pub fn lanes(&self) -> f64 {
-        self.0.lanes() as f64
-    }
-
-    /// Whether the one lane only starts the turns, and waits for none of them.
-    #[napi(getter)]
-    pub fn is_open_ended(&self) -> bool {
-        self.0.is_open_ended()
-    }
-
     /// Starts no more turns.
     #[napi]
     pub fn stop(&self) {
         self.0.stop();
     }
 
-    /// Waits for the next turn, through any outage; gives nothing after a stop.
+    /// Waits for the first turn of a new lane; gives nothing once the loop has ended.
     #[napi]
     pub fn next<'env>(&self, env: &'env Env) -> Result<PromiseRaw<'env, Option<Turn<'env>>>> {
         let runner = Arc::clone(&self.0);
-        Deliveries::of(env)?.call(env, None, Ok(async move { runner.next().await }))
-    }
-
-    /// Logs the function's error, and notes its summary. `number` is that of the error code behind it.
-    #[napi]
-    pub fn failed<'env>(
-        &self,
-        env: &'env Env,
-        turn: &Guard,
-        summary: String,
-        message: String,
-        number: Option<u16>,
-    ) -> Result<PromiseRaw<'env, ()>> {
-        let (runner, turn) = (Arc::clone(&self.0), turn.fence.clone());
-        let code = number.and_then(ErrorCode::from_number);
-        let failed = async move {
-            let failure = Failure { code, message };
-            runner.failed(&turn, failure, &summary).await;
-            Ok(())
-        };
-        Deliveries::of(env)?.call(env, None, Ok(failed))
-    }
-
-    /// Logs that a turn's completion has failed.
-    #[napi]
-    pub fn unconfirmed(&self, turn: &Guard, message: String) {
-        self.0.unconfirmed(&turn.fence, &message);
+        let next = async move { Ok(runner.next().await?.map(Granted::from)) };
+        Deliveries::of(env)?.call(env, None, Ok(next))
     }
 }

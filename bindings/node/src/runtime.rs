@@ -22,7 +22,7 @@ pub(crate) fn handle() -> Result<Handle> {
 #[napi]
 pub fn shut_down(code: Unknown<'_>) {
     extern "C" fn finish() {
-        on_capable_thread(|| RUNTIMES.finish_exit(&Closing::Ended));
+        on_capable_thread(|| RUNTIMES.finish_exit(Closing::Ended));
     }
     // SAFETY: Node never unloads an addon of its main thread. If this fails, guards expire.
     unsafe { libc::atexit(finish) };

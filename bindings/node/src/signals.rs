@@ -13,9 +13,11 @@ use std::time::Duration;
 use std::{mem, process, ptr, thread};
 
 use libc::c_int;
+use napi::Env;
 use napi_derive::napi;
-use quorate::{Closing, Worker};
+use quorate::Closing;
 
+use crate::delivery::Deliveries;
 use crate::runtime::RUNTIMES;
 
 /// Each signal, with the action that the handler replaced. nodemon restarts with SIGUSR2.
@@ -32,8 +34,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 /// The process that has the closing thread, and the socket to that thread.
 static CLOSER: OnceLock<io::Result<(u32, UnixStream)>> = OnceLock::new();
 
-/// The main thread, as a signal handler and as guards identify it.
-static MAIN: OnceLock<(libc::pthread_t, Worker)> = OnceLock::new();
+/// The main thread, and the number of its environment.
+static MAIN: OnceLock<(libc::pthread_t, u64)> = OnceLock::new();
 
 fn current_thread() -> libc::pthread_t {
     // SAFETY: it has no preconditions, and is async-signal-safe.
@@ -43,9 +45,9 @@ fn current_thread() -> libc::pthread_t {
 /// Has each termination signal that nothing handles close all clients before it ends the process.
 /// A later listener takes the signal over.
 #[napi]
-pub fn close_at_fatal_signals(is_main_thread: bool) {
-    if is_main_thread {
-        MAIN.get_or_init(|| (current_thread(), Worker::current()));
+pub fn close_at_fatal_signals(env: &Env, is_main_thread: bool) {
+    if is_main_thread && let Ok(deliveries) = Deliveries::of(env) {
+        MAIN.get_or_init(|| (current_thread(), deliveries.environment()));
     }
     // The kernel does not let these signals end process 1.
     if process::id() == 1 || CLOSER.get_or_init(start_closer).is_err() {
@@ -76,9 +78,11 @@ fn start_closer() -> io::Result<(u32, UnixStream)> {
     thread.spawn(move || {
         let mut is_main = [0];
         if closer.read_exact(&mut is_main).is_ok() {
-            let blocked = MAIN.get().filter(|_| is_main == [1]);
             RUNTIMES.note_exit_code(128 + libc::SIGTERM);
-            RUNTIMES.close_all(&Closing::By(blocked.map(|(_, worker)| worker.clone())));
+            if let Some((_, blocked)) = MAIN.get().filter(|_| is_main == [1]) {
+                RUNTIMES.close_environment(*blocked);
+            }
+            RUNTIMES.close_all(Closing::Running);
         }
     })?;
     Ok((process::id(), handler))

@@ -25,7 +25,7 @@ impl Barrier {
         let ttl = duration(ttl)?;
         self.0.run(
             |barrier| async move { barrier.hold(ttl).await },
-            |py, guard| object(py, Guard::new(guard)),
+            Guard::object,
         )
     }
 
@@ -75,7 +75,7 @@ impl DoubleBarrier {
     fn enter(&self) -> PyResult<Operation> {
         self.0.run(
             |barrier| async move { barrier.enter().await },
-            |py, participant| object(py, Guard::new(participant.into_guard())),
+            |py, participant| Guard::object(py, participant.into_guard()),
         )
     }
 }

@@ -14,7 +14,7 @@ use quorate::exchange::Served;
 use quorate::kv::RangeOptions;
 use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
-use quorate::{Client, Closing, ConnectionState, Error, ErrorCode, Instance};
+use quorate::{Client, ConnectionState, Error, ErrorCode, Instance};
 use quorate_bridge::polling::on_capable_thread;
 use quorate_bridge::serving::hold;
 use quorate_types::Ttl;
@@ -24,15 +24,15 @@ use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::call::{self, Labels};
 use crate::errors::{raise, raised};
 use crate::limits::Limits;
-use crate::locks::{Fence, Guard, Leadership, Lease};
-use crate::operation::{Operation, Shared, object};
+use crate::locks::{Guard, Lease};
+use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
 use crate::registration::{Registration, RegistrationRequest};
+use crate::runner::Runner;
 use crate::security::Security;
 use crate::serving::Serving;
 use crate::stream::Stream;
-use crate::turns::Turns;
 use crate::txn::{self, Compare, Op};
 use crate::{runtime, values};
 
@@ -108,9 +108,7 @@ fn acquire(
         request = request.timeout(duration(timeout)?);
     }
     let acquire = request.ttl(duration(ttl)?).acquire();
-    Ok(Operation::new(acquire, |py, guard| {
-        object(py, Guard::new(guard))
-    }))
+    Ok(Operation::new(acquire, Guard::object))
 }
 
 #[pymethods]
@@ -225,8 +223,7 @@ impl Core {
             return Ok(Operation::unit(async { Ok(()) }));
         };
         // A task of its own, so that cancelling the operation does not stop it.
-        let closing =
-            runtime::handle()?.spawn(async move { client.close_as(Closing::By(None)).await });
+        let closing = runtime::handle()?.spawn(async move { client.close().await });
         Ok(Operation::unit(async move {
             let _ = closing.await;
             Ok(())
@@ -255,11 +252,11 @@ impl Core {
     fn register(
         &self,
         request: &RegistrationRequest,
-        leader: Option<&Fence>,
+        leader: Option<&Guard>,
         serving: Option<&Serving>,
     ) -> PyResult<Operation> {
         let serving = serving.map(|serving| serving.0.cloned()).transpose()?;
-        let leader = leader.map(|fence| fence.0.cloned()).transpose()?;
+        let leader = leader.map(Guard::fence).transpose()?;
         let registration = request.0.clone();
         self.run(
             |client| async move {
@@ -446,9 +443,7 @@ impl Core {
             .ttl(duration(ttl)?)
             .limits(limits.get())
             .try_acquire();
-        Ok(Operation::new(acquire, |py, guard| {
-            object(py, Guard::new(guard))
-        }))
+        Ok(Operation::new(acquire, Guard::object))
     }
 
     fn campaign(
@@ -466,14 +461,19 @@ impl Core {
         }
         Ok(Operation::new(
             async move { election.campaign(value.0).await },
-            |py, leadership| object(py, Leadership::new(leadership)),
+            Guard::object,
         ))
     }
 
-    fn turns(&self, name: String, value: Bytes, ttl: Seconds, limits: &Limits) -> PyResult<Turns> {
+    fn leader_runner(
+        &self,
+        name: String,
+        value: Bytes,
+        ttl: Seconds,
+        limits: &Limits,
+    ) -> PyResult<Runner> {
         let election = self.client()?.election(name).limits(limits.get());
-        let turns = election.ttl(duration(ttl)?).worker_loop(value.0);
-        Ok(Turns(Shared::new(turns.into())))
+        Runner::new(Ok(election.ttl(duration(ttl)?).runner(value.0)))
     }
 
     fn leader(&self, name: String) -> PyResult<Operation> {

@@ -3,16 +3,16 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use pyo3::prelude::*;
 use quorate::Error;
-use quorate::lock::LockGuard;
 
 use crate::arguments::{Seconds, duration};
 use crate::errors::raise;
 use crate::operation::{Operation, object};
 
-/// A lock, leadership, a lease, a registration.
+/// A lease or a registration.
 pub(crate) struct Holding<T>(pub(crate) Arc<quorate_bridge::Holding<T>>);
 
 impl<T: Send + Sync + 'static> Holding<T> {
@@ -47,13 +47,6 @@ impl<T: Send + Sync + 'static> Holding<T> {
         self.0.is_lost().map_err(|error| raise(&error))
     }
 
-    /// `True` when it is lost; `False` when the seconds are up or it was given up.
-    pub(crate) fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        let timeout = timeout.map(duration).transpose()?;
-        let lost = self.0.wait_lost(timeout).map_err(|error| raise(&error))?;
-        Ok(Operation::new(async move { Ok(lost.await) }, object))
-    }
-
     /// Gives it up with `how`; does nothing the second time.
     pub(crate) fn give_up<F>(
         &self,
@@ -67,10 +60,14 @@ impl<T: Send + Sync + 'static> Holding<T> {
     }
 }
 
-impl Holding<LockGuard> {
-    /// Completes the recipe: acknowledges a claim, records a run, or leaves a double barrier.
-    pub(crate) fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        let finished = self.0.finish(timeout.map(duration).transpose()?);
-        Ok(Operation::unit(finished.map_err(|error| raise(&error))?))
-    }
+/// `True` when it is lost; `False` when the seconds are up or it was given up.
+pub(crate) fn wait_lost<T: Send + Sync + 'static>(
+    holding: &quorate_bridge::Holding<T>,
+    timeout: Option<Seconds>,
+) -> PyResult<Operation> {
+    let lost = holding.wait_lost(timeout.map(duration).transpose()?);
+    Ok(Operation::new(
+        lost.map_err(|error| raise(&error))?.map(Ok),
+        object,
+    ))
 }

@@ -5,8 +5,7 @@
 //! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
-//! - [`queue`], [`barrier`], [`once`], [`schedule`], [`partitions`], [`config`]: the recipes, whose loops are [`runner`]
-//!   and [`turns`];
+//! - [`queue`], [`barrier`], [`once`], [`schedule`], [`partitions`], [`config`]: the recipes, whose loop is [`runner`];
 //! - [`pick`], [`attempts`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
 //! - [`runtime`], [`logs`]: the client's threads and what they have to say.
@@ -44,7 +43,6 @@ mod security;
 mod serving;
 mod signals;
 mod stream;
-mod turns;
 mod txn;
 mod values;
 mod wakeup;
@@ -72,7 +70,7 @@ mod _quorate {
     #[pymodule_export]
     use crate::limits::Limits;
     #[pymodule_export]
-    use crate::locks::{Fence, Guard, Leadership, Lease};
+    use crate::locks::{Guard, Lease};
     #[pymodule_export]
     use crate::logs::{log_fileno, next_logs, set_log_level};
     #[pymodule_export]
@@ -99,8 +97,6 @@ mod _quorate {
     use crate::signals::{intercept_signal, is_unhandled, restore_signal, take_signal};
     #[pymodule_export]
     use crate::stream::Stream;
-    #[pymodule_export]
-    use crate::turns::Turns;
     #[pymodule_export]
     use crate::txn::{Compare, Op};
 

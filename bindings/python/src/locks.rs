@@ -1,57 +1,127 @@
-//! Guards, leaderships and leases that are held, and fenced writes.
+//! Guards and leases that are held, and fenced writes.
 
-use futures::FutureExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use quorate::election;
-use quorate::lease;
-use quorate::lock::{self, LockGuard};
-use quorate::{Error, ErrorCode};
+use quorate::lock::Fence;
+use quorate::runner::{Failure, Outcome, Work};
+use quorate::{ErrorCode, lease};
 
 use crate::arguments::{Bytes, LeaseId, Seconds, duration};
 use crate::errors::raise;
-use crate::holding::Holding;
-use crate::operation::{Operation, Shared};
+use crate::holding::{self, Holding};
+use crate::operation::{Operation, object};
+use crate::runner::PendingTurn;
 use crate::txn::{self, Compare, Op};
 use crate::values;
 
-/// Writes that succeed only while a guard or leadership is held. It does not keep that held.
+/// A held lock, permit, leadership, claim, barrier, run, partition or participation in a double barrier.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct Fence(pub(crate) Shared<lock::Fence>);
+pub(crate) struct Guard(pub(crate) quorate_bridge::Guard);
+
+impl Guard {
+    /// The conversion of an operation's guard.
+    pub(crate) fn object(py: Python<'_>, guard: impl Into<Work>) -> PyResult<Py<PyAny>> {
+        object(py, Self(quorate_bridge::Guard::new(guard)))
+    }
+
+    pub(crate) fn fence(&self) -> PyResult<Fence> {
+        self.0.fence().cloned().map_err(|error| raise(&error))
+    }
+}
 
 #[pymethods]
-impl Fence {
-    fn release_at_close(&self) -> PyResult<()> {
-        self.0.get().map(lock::Fence::release_at_close)
+impl Guard {
+    #[getter]
+    fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    #[getter]
+    fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.0.key)
+    }
+
+    #[getter]
+    fn token(&self) -> i64 {
+        self.0.token
+    }
+
+    /// Neither released nor lost, nor inherited by a fork.
+    fn is_active(&self) -> bool {
+        self.0.holding.ask(|held| !held.is_lost()) == Ok(Some(true))
+    }
+
+    fn is_lost(&self) -> PyResult<bool> {
+        self.0.holding.is_lost().map_err(|error| raise(&error))
+    }
+
+    fn is_released(&self) -> PyResult<bool> {
+        let held = self.0.holding.ask(|_| ());
+        Ok(held.map_err(|error| raise(&error))?.is_none())
+    }
+
+    fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        holding::wait_lost(&self.0.holding, timeout)
+    }
+
+    fn unlock(&self) -> PyResult<Operation> {
+        self.0
+            .unlock()
+            .map(Operation::unit)
+            .map_err(|error| raise(&error))
+    }
+
+    /// Acknowledges a claim, records a run, or leaves a double barrier.
+    fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
+        let finished = self.0.holding.finish(timeout.map(duration).transpose()?);
+        finished.map(Operation::unit).map_err(|error| raise(&error))
+    }
+
+    /// Ends a job, and gives the next turn of its lane. `failure` has the number of an error code or 0, a summary and a trace.
+    fn complete(&self, outcome: &str, failure: (u16, String, String)) -> PyResult<Operation> {
+        let (code, summary, trace) = (ErrorCode::from_number(failure.0), failure.1, failure.2);
+        let failure = Failure {
+            code,
+            summary,
+            trace,
+        };
+        let next = self.0.complete(match outcome {
+            "returned" => Outcome::Returned,
+            "cancelled" => Outcome::Cancelled,
+            "not_started" => Outcome::NotStarted(failure),
+            _ => Outcome::Failed(failure),
+        });
+        Ok(Operation::new(
+            next.map_err(|error| raise(&error))?,
+            PendingTurn::object,
+        ))
     }
 
     fn set_collectable(&self) -> PyResult<()> {
-        self.0.get().map(lock::Fence::set_collectable)
+        self.fence().map(|fence| fence.set_collectable())
     }
 
     /// Returns the TTL in seconds.
     fn set_scoped(&self) -> PyResult<f64> {
-        self.0
-            .get()
-            .inspect(|fence| fence.set_scoped())
-            .map(|fence| fence.ttl().as_secs_f64())
+        let fence = self.fence().inspect(Fence::set_scoped)?;
+        Ok(fence.ttl().as_secs_f64())
     }
 
     fn set_remote(&self) -> PyResult<()> {
-        self.0.get().map(lock::Fence::set_remote)
+        self.fence().map(|fence| fence.set_remote())
     }
 
     fn set_error(&self, error: &str) -> PyResult<()> {
-        self.0.get().map(|fence| fence.set_error(error))
+        self.fence().map(|fence| fence.set_error(error))
     }
 
     fn set_delay(&self, delay: Seconds) -> PyResult<()> {
-        let result = self.0.get()?.set_delay(duration(delay)?);
+        let result = self.fence()?.set_delay(duration(delay)?);
         result.map_err(|error| raise(&error))
     }
 
     fn interrupt(&self) -> PyResult<()> {
-        self.0.get().map(lock::Fence::interrupt)
+        self.fence().map(|fence| fence.interrupt())
     }
 
     fn put(
@@ -61,115 +131,22 @@ impl Fence {
         lease: Option<LeaseId>,
         previous: bool,
     ) -> PyResult<Operation> {
-        let options = txn::put_options(lease, previous);
-        self.0.run(
-            |fence| async move { fence.put_with(key.0, value.0, options).await },
-            values::put_result,
-        )
+        let (fence, options) = (self.fence()?, txn::put_options(lease, previous));
+        let put = async move { fence.put_with(key.0, value.0, options).await };
+        Ok(Operation::new(put, values::put_result))
     }
 
     fn txn(&self, when: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op>) -> PyResult<Operation> {
-        let txn = txn::txn(when, then, otherwise);
-        self.0.run(
-            |fence| async move { fence.txn(txn).await },
-            values::txn_result,
-        )
+        let (fence, txn) = (self.fence()?, txn::txn(when, then, otherwise));
+        let txn = async move { fence.txn(txn).await };
+        Ok(Operation::new(txn, values::txn_result))
     }
-}
 
-/// Defines a class for something that is held with a fencing token, with the given further methods.
-macro_rules! fenced {
-    ($(#[$doc:meta])* $class:ident($held:ty) { $($methods:tt)* }) => {
-        $(#[$doc])*
-        #[pyclass(frozen, module = "quorate._quorate")]
-        pub(crate) struct $class {
-            #[pyo3(get)]
-            name: String,
-            key: Vec<u8>,
-            #[pyo3(get)]
-            token: i64,
-            fence: Shared<lock::Fence>,
-            holding: Holding<$held>,
-        }
-
-        impl $class {
-            pub(crate) fn new(held: $held) -> Self {
-                let lost = held.lost();
-                Self {
-                    name: held.name().to_owned(),
-                    key: held.key().to_vec(),
-                    token: held.token(),
-                    fence: Shared::new(held.fence()),
-                    holding: Holding::new(held, lost),
-                }
-            }
-        }
-
-        #[pymethods]
-        impl $class {
-            #[getter]
-            fn key<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
-                PyBytes::new(py, &self.key)
-            }
-
-            /// Neither released nor lost, nor inherited by a fork.
-            fn is_active(&self) -> bool {
-                self.holding.is_held_and(|held| !held.is_lost())
-            }
-
-            fn is_lost(&self) -> PyResult<bool> {
-                self.holding.is_lost()
-            }
-
-            fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-                self.holding.wait_lost(timeout)
-            }
-
-            fn fence(&self) -> PyResult<Fence> {
-                Ok(Fence(Shared::new(self.fence.cloned()?)))
-            }
-
-            $($methods)*
-        }
-    };
-}
-
-fenced! {
-    /// A held lock, permit, claim, barrier, run or participation in a double barrier.
-    Guard(LockGuard) {
-        fn is_released(&self) -> PyResult<bool> {
-            Ok(self.holding.ask(|_| ())?.is_none())
-        }
-
-        fn unlock(&self) -> PyResult<Operation> {
-            self.holding.give_up(LockGuard::unlock)
-        }
-
-        fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-            self.holding.finish(timeout)
-        }
-    }
-}
-
-fenced! {
-    /// Leadership that is held.
-    Leadership(election::Leadership) {
-        fn proclaim(&self, value: Bytes) -> PyResult<Operation> {
-            let name = self.name.clone();
-            self.holding.using(
-                |leadership| leadership.proclaim(value.0).boxed(),
-                move || {
-                    Error::new(
-                        ErrorCode::LockLost,
-                        format!("leadership of \"{name}\" was already resigned"),
-                    )
-                },
-            )
-        }
-
-        fn resign(&self) -> PyResult<Operation> {
-            self.holding.give_up(election::Leadership::resign)
-        }
+    fn proclaim(&self, value: Bytes) -> PyResult<Operation> {
+        let fence = self.fence()?;
+        Ok(Operation::unit(
+            async move { fence.proclaim(value.0).await },
+        ))
     }
 }
 
@@ -207,7 +184,7 @@ impl Lease {
     }
 
     fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        self.holding.wait_lost(timeout)
+        holding::wait_lost(&self.holding.0, timeout)
     }
 
     fn revoke(&self) -> PyResult<Operation> {

@@ -7,7 +7,7 @@ use crate::arguments::{Seconds, Time, duration};
 use crate::client::Core;
 use crate::limits::Limits;
 use crate::locks::Guard;
-use crate::operation::{Operation, object};
+use crate::operation::Operation;
 use crate::per_process::PerProcess;
 
 /// One scheduled time of a job.
@@ -39,7 +39,7 @@ impl Once {
         let limits = limits.get();
         self.0.run(
             |once| async move { once.limits(limits).acquire().await },
-            |py, run| object(py, run.map(|run| Guard::new(run.into_guard()))),
+            |py, run| run.map_or(Ok(py.None()), |run| Guard::object(py, run.into_guard())),
         )
     }
 }

@@ -28,11 +28,13 @@ impl Partitions {
         weight: &Bound<'_, PyAny>,
         worker: Option<String>,
         grace: Option<Seconds>,
-        handover_timeout: Seconds,
+        handover_timeout: Option<Seconds>,
     ) -> PyResult<Self> {
         let count = count.map(|count| arguments::count("count", count));
         let (count, weight) = (count.transpose()?, arguments::count("weight", weight)?);
-        let (ttl, handover_timeout) = (duration(ttl)?, duration(handover_timeout)?);
+        let ttl = duration(ttl)?;
+        let handover_timeout =
+            handover_timeout.map_or(Ok(partitions::DEFAULT_HANDOVER_TIMEOUT), duration)?;
         let grace = grace.map(duration).transpose()?;
         core.per_process(move |client| {
             let group = client.partitions(name.clone()).ttl(ttl).weight(weight);
@@ -118,15 +120,8 @@ impl Tenure {
 
     fn wait_stopping(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        let wait = |tenure: partitions::Tenure| async move {
-            let Some(timeout) = timeout else {
-                tenure.stopping().await;
-                return Ok(true);
-            };
-            let result = tokio::time::timeout(timeout, tenure.stopping()).await;
-            Ok(result.is_ok())
-        };
-        self.tenure.run(wait, object)
+        self.tenure
+            .run(|tenure| tenure.wait_stopping(timeout), object)
     }
 }
 

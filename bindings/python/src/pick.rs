@@ -330,6 +330,14 @@ impl Pick {
         set.map(|set| values::outcomes(py, set)).transpose()
     }
 
+    /// Whether to make a retry with this pick; takes it out of the service's budget if so.
+    fn may_retry(&self) -> PyResult<bool> {
+        let pick = self.pick.as_ref().map(Inherited::get).transpose();
+        Ok(pick
+            .map_err(|error| raise(&error))?
+            .is_some_and(quorate::Pick::may_retry))
+    }
+
     /// Says how the call went; only the first report counts. `latency` is how long the call
     /// took, in seconds; without it, the time since the pick.
     #[pyo3(signature = (outcome, *, latency = None, retry_after = None))]

@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::queue::{self, ItemOptions};
+use quorate_bridge::Granted;
 
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
@@ -90,21 +91,21 @@ impl Queue {
         let timeout = timeout.map(duration).transpose()?;
         self.0.run(
             |queue| async move { Ok(queue.limits(limits).claim(timeout).await?.undelivered()) },
-            |py, claim| object(py, PendingTurn::new(claim.into())),
+            |py, claim| PendingTurn::object(py, Some(Granted::new(claim))),
         )
     }
 
     fn runner(
         &self,
         concurrency: &Bound<'_, PyAny>,
-        retry_delay: Seconds,
-        max_retry_delay: Seconds,
+        retry_delay: Option<Seconds>,
+        max_retry_delay: Option<Seconds>,
         limits: &Limits,
     ) -> PyResult<Runner> {
         let queue = (self.0.cloned()?.limits(limits.get()))
             .concurrency(count("concurrency", concurrency)?)
-            .retry_delay(duration(retry_delay)?)
-            .max_retry_delay(duration(max_retry_delay)?);
+            .retry_delay(retry_delay.map_or(Ok(queue::DEFAULT_RETRY_DELAY), duration)?)
+            .max_retry_delay(max_retry_delay.map_or(Ok(queue::DEFAULT_MAX_RETRY_DELAY), duration)?);
         Runner::new(queue.runner())
     }
 

@@ -106,7 +106,7 @@ impl Registration {
     /// `True` when somebody else takes it away; `False` when the seconds are up or it was
     /// deregistered.
     fn wait_evicted(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        self.holding.wait_lost(timeout)
+        crate::holding::wait_lost(&self.holding.0, timeout)
     }
 
     fn update(

@@ -1,4 +1,4 @@
-//! The core's runner, for the `run` of a queue, a schedule and a group of partitions.
+//! The core's runner, for every `run`.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -6,13 +6,12 @@ use std::time::SystemTime;
 use antidote::Mutex;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
-use quorate::runner::{self, Subject, Turn};
-use quorate::worker_loop::Failure;
-use quorate::{Error, ErrorCode};
-use quorate_bridge::Inherited;
+use quorate::Error;
+use quorate::runner::{self, Subject};
+use quorate_bridge::{Granted, Inherited};
 
 use crate::errors::raise;
-use crate::locks::{Fence, Guard};
+use crate::locks::Guard;
 use crate::operation::{Operation, Shared, object};
 use crate::partitions::Tenure;
 use crate::values;
@@ -30,12 +29,8 @@ impl Runner {
 
 #[pymethods]
 impl Runner {
-    fn lanes(&self) -> PyResult<usize> {
-        Ok(self.0.get()?.lanes())
-    }
-
-    fn is_open_ended(&self) -> PyResult<bool> {
-        Ok(self.0.get()?.is_open_ended())
+    fn is_serial(&self) -> PyResult<bool> {
+        Ok(self.0.get()?.is_serial())
     }
 
     fn stop(&self) -> PyResult<()> {
@@ -45,56 +40,38 @@ impl Runner {
     fn next(&self) -> PyResult<Operation> {
         self.0.run(
             |runner| async move { runner.next().await },
-            |py, turn| object(py, turn.map(PendingTurn::new)),
+            PendingTurn::object,
         )
-    }
-
-    /// `number` is that of an error code, or 0.
-    fn failed(
-        &self,
-        turn: &Fence,
-        number: u16,
-        message: String,
-        summary: String,
-    ) -> PyResult<Operation> {
-        let (runner, turn) = (self.0.cloned()?, turn.0.cloned()?);
-        let code = ErrorCode::from_number(number);
-        Ok(Operation::unit(async move {
-            let failure = Failure { code, message };
-            runner.failed(&turn, failure, &summary).await;
-            Ok(())
-        }))
-    }
-
-    fn unconfirmed(&self, turn: &Fence, error: &str) -> PyResult<()> {
-        self.0.get()?.unconfirmed(turn.0.get()?, &error);
-        Ok(())
     }
 }
 
-/// A claim, run or partition on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
+/// A guard on its way to a caller that may still be cancelled. Dropped, it does not count as a delivery.
 #[pyclass(frozen, module = "quorate._quorate")]
-pub(crate) struct PendingTurn(Inherited<Mutex<Option<Turn>>>);
+pub(crate) struct PendingTurn(Inherited<Mutex<Option<Granted>>>);
 
 impl PendingTurn {
-    pub(crate) fn new(turn: Turn) -> Self {
-        Self(Inherited::new(Mutex::new(Some(turn))))
+    pub(crate) fn object(py: Python<'_>, turn: Option<impl Into<Granted>>) -> PyResult<Py<PyAny>> {
+        object(
+            py,
+            turn.map(|turn| Self(Inherited::new(Mutex::new(Some(turn.into()))))),
+        )
     }
 }
 
 #[pymethods]
 impl PendingTurn {
-    /// The guard, with its item, its scheduled time or its tenure.
+    /// The guard, with its item, its scheduled time, its tenure or `None`.
     fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
         let turn = self.0.get().map_err(|error| raise(&error))?.lock().take();
         let turn = turn.ok_or_else(|| PyRuntimeError::new_err("the turn was already delivered"))?;
-        let (guard, subject) = turn.into_parts();
+        let (guard, subject) = turn.deliver();
         let subject = match subject {
+            Subject::None => py.None(),
             Subject::Item(item) => values::queue_item(py, &item)?,
             Subject::Time(time) => object(py, unix_seconds(time))?,
             Subject::Partition(tenure) => object(py, Tenure::new(tenure))?,
         };
-        Ok((Guard::new(guard), subject))
+        Ok((Guard(guard), subject))
     }
 }
 

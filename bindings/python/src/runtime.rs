@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
-use quorate::{Client, Closing, Worker};
+use quorate::{Client, Closing};
 use quorate_bridge::Runtimes;
 use quorate_bridge::polling::on_capable_thread;
 use tokio::runtime::{Handle, Runtime};
@@ -38,21 +38,21 @@ pub(crate) fn note_exit_code(code: i32) {
 /// Closes the open clients of a process that is shutting down, within a second. Returns whether a guard is left.
 #[pyfunction]
 pub(crate) fn close_all(py: Python<'_>) -> bool {
-    py.detach(|| on_capable_thread(|| RUNTIMES.close_all(&Closing::Stopping)))
+    py.detach(|| on_capable_thread(|| RUNTIMES.close_all(Closing::Stopping)))
 }
 
 /// Releases everything, and calls `end`, which ends the process. It keeps the GIL, so that no other thread works meanwhile.
-/// Without a GIL, the guards of other threads expire instead.
+/// Without a GIL, the guards expire instead.
 #[pyfunction]
 pub(crate) fn end_with(end: &Bound<'_, PyAny>, arguments: &Bound<'_, PyTuple>) -> PyResult<()> {
     let sys = end.py().import("sys");
     let has_gil = sys.and_then(|sys| sys.call_method0("_is_gil_enabled")?.is_truthy());
     let how = match has_gil {
-        Ok(false) => Closing::By(Some(Worker::current())),
+        Ok(false) => Closing::Running,
         // The function is new in Python 3.13.
         Ok(true) | Err(_) => Closing::Ended,
     };
-    on_capable_thread(|| RUNTIMES.close_all(&how));
+    on_capable_thread(|| RUNTIMES.close_all(how));
     end.call1(arguments).map(drop)
 }
 
@@ -61,9 +61,8 @@ pub(crate) fn end_with(end: &Bound<'_, PyAny>, arguments: &Bound<'_, PyTuple>) -
 #[allow(unsafe_code)]
 pub(crate) fn close_at_c_exit() {
     extern "C" fn close() {
-        let how = Closing::By(Some(Worker::current()));
         // A signal handler may call `exit` on a thread that is inside the runtime, and cannot enter it again.
-        let closing = std::thread::Builder::new().spawn(move || RUNTIMES.close_all(&how));
+        let closing = std::thread::Builder::new().spawn(|| RUNTIMES.close_all(Closing::Running));
         let _ = closing.map(std::thread::JoinHandle::join);
     }
     // SAFETY: Python never unloads an extension module, so the function outlives the process's exit.
@@ -76,7 +75,7 @@ pub(crate) fn close_at_c_exit() {
 #[allow(unsafe_code)]
 pub(crate) fn begin_exit(py: Python<'_>) {
     extern "C" fn finish() {
-        on_capable_thread(|| RUNTIMES.finish_exit(&Closing::Ended));
+        on_capable_thread(|| RUNTIMES.finish_exit(Closing::Ended));
     }
     // SAFETY: the function calls nothing of Python's, and is never unloaded. If Python's table is full, guards expire.
     unsafe { pyo3::ffi::Py_AtExit(Some(finish)) };

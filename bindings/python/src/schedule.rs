@@ -38,11 +38,12 @@ impl Schedule {
         name: String,
         when: When,
         zone: String,
-        grace: Seconds,
+        grace: Option<Seconds>,
         overlap: &Bound<'_, PyAny>,
-        ttl: Seconds,
+        ttl: Option<Seconds>,
     ) -> PyResult<Self> {
-        let (grace, ttl) = (duration(grace)?, duration(ttl)?);
+        let grace = grace.map_or(Ok(schedule::DEFAULT_GRACE), duration)?;
+        let ttl = ttl.map_or(Ok(schedule::DEFAULT_TTL), duration)?;
         let overlap = boolean("overlap", overlap)?;
         core.per_process(move |client| {
             let schedule = client.schedule(name.clone(), when.0.clone());

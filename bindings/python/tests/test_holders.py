@@ -200,7 +200,7 @@ def test_run_outlasts_an_outage_that_fails_its_write(own_server, name, kind):
             return "again"
         turns.append(own_server.kill())
         try:
-            leadership._fence.put(name, "", None, False).wait()
+            leadership._guard.put(name, "", None, False).wait()
         finally:
             # In an empty context, because a child process of the job would delay its next turn.
             contextvars.Context().run(own_server.start).wait()

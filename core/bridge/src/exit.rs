@@ -98,7 +98,7 @@ impl Runtimes {
     pub fn close_environment(&self, ended: u64) {
         let taken = self.if_running(|runtime, open| (Arc::clone(runtime), open.take(Some(ended))));
         if let Some((runtime, clients)) = taken {
-            runtime.block_on(close(&clients, &Closing::Ended, TaskTracker::new()));
+            runtime.block_on(close(&clients, Closing::Ended, TaskTracker::new()));
         }
     }
 
@@ -124,7 +124,7 @@ impl Runtimes {
 
     /// Closes every client of this process, and returns whether a guard is left. Blocks for at most a second. New
     /// clients can be opened afterwards, until [`shut_down`](Self::shut_down).
-    pub fn close_all(&self, how: &Closing) -> bool {
+    pub fn close_all(&self, how: Closing) -> bool {
         let taken = self.if_running(|runtime, open| {
             (
                 Arc::clone(runtime),
@@ -141,24 +141,24 @@ impl Runtimes {
     /// For an exit hook after which other hooks or threads may still work. Closes all clients, but keeps their guards
     /// renewed until [`finish_exit`](Self::finish_exit).
     pub fn begin_exit(&self) {
-        if !self.close_all(&Closing::Stopping) {
+        if !self.close_all(Closing::Stopping) {
             self.shut_down();
         }
     }
 
     /// For the last exit hook. Releases the guards that `how` allows, and stops the runtime.
-    pub fn finish_exit(&self, how: &Closing) {
+    pub fn finish_exit(&self, how: Closing) {
         self.close_all(how);
         self.shut_down();
     }
 }
 
 /// Closes `clients` concurrently, then waits for `background`, all within [`CLOSE_TIMEOUT`].
-async fn close(clients: &[Client], how: &Closing, background: TaskTracker) {
+async fn close(clients: &[Client], how: Closing, background: TaskTracker) {
     // Only a closed tracker can be awaited. It still accepts new tasks.
     background.close();
     let closing = async {
-        join_all(clients.iter().map(|client| client.close_as(how.clone()))).await;
+        join_all(clients.iter().map(|client| client.close_as(how))).await;
         background.wait().await;
     };
     let _ = tokio::time::timeout(test_timeout().unwrap_or(CLOSE_TIMEOUT), closing).await;

@@ -44,10 +44,7 @@ impl From<ErrorCode> for Failure {
 /// The error for a defect's panic.
 #[must_use]
 pub fn defect(panic: Box<dyn Any + Send>) -> Error {
-    let text = panic.downcast_ref::<&str>().copied();
-    let text = text.or_else(|| panic.downcast_ref().map(String::as_str));
-    let message = format!("panic: {}", text.unwrap_or("unknown cause"));
-    Error::new(ErrorCode::Internal, message)
+    Error::new(ErrorCode::Internal, quorate::runner::panic_message(&*panic))
 }
 
 /// Runs work on one of the client's threads so that it has an end in any case: a panic there would

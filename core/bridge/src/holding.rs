@@ -171,6 +171,11 @@ impl<T: Send + Sync + 'static> Holding<T> {
         })
     }
 
+    /// Takes the value, as [`Holding::give_up`] does. The future gives `None` the second time.
+    pub(crate) fn take(&self) -> Result<impl Future<Output = Option<T>> + use<T>, Error> {
+        Ok(self.inner.get()?.take())
+    }
+
     /// [`Holding::finish`], for any value.
     fn finish_with<F>(
         &self,

@@ -30,7 +30,7 @@ use crate::driver::sites::Sites;
 use crate::driver::watches::WatchHub;
 use crate::engine::promotion::Site;
 use crate::error::Operation;
-use crate::holding::{Closing, Holds, Worker};
+use crate::holding::{Closing, Holds};
 use crate::metrics::{Counters, Metrics};
 use crate::queue::Markers;
 
@@ -219,10 +219,10 @@ impl Client {
     /// leases are revoked, watches end. Afterwards every call on it, its clones and its handles is
     /// [`ErrorCode::Closed`].
     ///
-    /// Every guard signals its loss. One that only the calling task has acquired and used is released. Work may be
-    /// running under any other, so that passes on when it is released or dropped, or after its TTL.
+    /// Every guard signals its loss. Work may still run under it, so it passes on when it is released or dropped, or after
+    /// its TTL.
     pub async fn close(&self) {
-        self.close_as(Closing::By(Some(Worker::current()))).await;
+        self.close_as(Closing::Running).await;
     }
 
     /// For the bindings: [`Client::close`] in these circumstances. A later call can release more guards.
@@ -230,7 +230,7 @@ impl Client {
     pub async fn close_as(&self, closing: Closing) {
         let inner = &self.inner;
         inner.closing.cancel();
-        let released = inner.holds.close(&closing);
+        let released = inner.holds.close(closing);
         inner.tasks.close();
         inner.revocation.close();
         let end = async {
@@ -261,7 +261,7 @@ impl Client {
     /// For the bindings, at an exit: signals the loss of every guard, and keeps them renewed and the client open.
     #[doc(hidden)]
     pub fn stop_guards(&self) {
-        drop(self.inner.holds.close(&Closing::Stopping));
+        drop(self.inner.holds.close(Closing::Stopping));
     }
 
     /// For the bindings' own time limits: an ending for the message that names the silent servers, or an empty text.

@@ -21,11 +21,12 @@ pub use crate::engine::leaders::{ELECTION_METADATA, TOKEN_METADATA};
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
 use crate::fence::Fence;
-use crate::holding::{DEFAULT_TTL, HoldLimits, Holding};
+use crate::holding::{DEFAULT_TTL, HoldLimits};
 use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
+use crate::lock::LockGuard;
+use crate::runner::{Guard, Plan, Recipe, Runner};
 use crate::waiting::{first_range, patient_range};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
-use crate::worker_loop::{Guard, WorkerLoop};
 use crate::{Client, Registered, Registration};
 
 /// How many leaders an observer that reads slowly is shown one by one; then only the newest.
@@ -105,7 +106,8 @@ impl Election {
     /// lease, no other leader starts before that. Its result is then discarded, and the next campaign begins. The same
     /// follows if it fails in a turn that has met an outage. Otherwise this resigns, and returns the result.
     ///
-    /// Dropping the future drops `work`, and resigns. [`Election::timeout`] does not apply.
+    /// Dropping the future drops `work`, and resigns. `work` is also dropped if it outlasts a [limit](Self::limits) by a TTL.
+    /// [`Election::timeout`] does not apply.
     ///
     /// # Errors
     /// That of `work`; [`ErrorCode::Cancelled`] after [`Election::cancel`]; `Closed`; `InvalidArgument`.
@@ -114,20 +116,26 @@ impl Election {
         value: impl Into<Vec<u8>>,
         work: impl AsyncFnMut(&Leadership) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.worker_loop(value.into()).run(work).await
+        self.runner(value.into()).lead(work).await
     }
 
     /// For the bindings: the loop of [`Election::run`].
     #[doc(hidden)]
     #[must_use]
-    pub fn worker_loop(&self, value: Vec<u8>) -> WorkerLoop<Leadership> {
-        let election = Self {
-            timeout: None,
-            ..self.clone()
+    pub fn runner<G: Guard + From<Leadership>>(&self, value: Vec<u8>) -> Runner<G> {
+        let mut election = self.clone().limits(self.limits.clone());
+        election.timeout = None;
+        let plan = Plan {
+            client: &self.client,
+            recipe: Recipe::Election,
+            name: &self.name,
+            lanes: 1,
+            limits: &self.limits,
+            stopped: election.limits.stopped.clone(),
         };
-        WorkerLoop::new(&self.client, 1, &self.limits, move || {
+        Runner::new(plan, move || {
             let (election, value) = (election.clone(), value.clone());
-            async move { election.campaign(value).await }
+            async move { election.campaign(value).await.map(G::from) }
         })
     }
 
@@ -150,7 +158,11 @@ impl Election {
         wanted.wait.timeout = self.timeout;
         wanted.wait.limits = self.limits.clone();
         let holding = wanted.acquire(&self.client.inner).await?;
-        Ok(Leadership { holding })
+        let guard = LockGuard::new(holding).on_unlock(|holding| async move {
+            holding.fence().deregister_all().await;
+            holding.release().await
+        });
+        Ok(Leadership { guard })
     }
 
     /// Who leads now; `None` if nobody does.
@@ -310,47 +322,47 @@ impl Observer {
 /// Leadership, renewed in the background. Dropping it resigns in the background.
 #[must_use = "dropping the leadership resigns it"]
 pub struct Leadership {
-    holding: Holding,
+    guard: LockGuard,
 }
 
 impl Leadership {
     /// The election's name.
     #[must_use]
     pub fn name(&self) -> &str {
-        self.holding.name()
+        self.guard.name()
     }
 
     /// The key that stands for this leader.
     #[must_use]
     pub fn key(&self) -> &[u8] {
-        self.holding.key()
+        self.guard.key()
     }
 
     /// The fencing token: greater than that of every earlier leader.
     #[must_use]
     pub fn token(&self) -> i64 {
-        self.holding.token()
+        self.guard.token()
     }
 
     /// Whether leadership is lost, by a clock that counts suspend. `false` is a snapshot, not a
     /// promise: see [`Leadership::token`].
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.holding.is_lost()
+        self.guard.is_lost()
     }
 
     /// The time until the lease's deadline, unless it is renewed before. For the command line.
     #[doc(hidden)]
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.holding.remaining()
+        self.guard.remaining()
     }
 
     /// Resolves when leadership is lost: it could not be renewed in time, its lease was revoked or
     /// its key deleted by somebody else, the cluster was restored or replaced, it exceeded a limit, or the client was
     /// closed. It never resolves after a resignation.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.holding.lost()
+        self.guard.lost()
     }
 
     /// Changes what others see of the leader. Proclaim one value after the other: of two at the same
@@ -360,19 +372,7 @@ impl Leadership {
     /// [`ErrorCode::LockLost`] if this is not the leader any more; [`ErrorCode::Unavailable`],
     /// [`ErrorCode::Timeout`].
     pub async fn proclaim(&self, value: impl Into<Vec<u8>>) -> Result<(), Error> {
-        let holding = &self.holding;
-        let (key, lease) = (holding.key(), holding.lease());
-        let request = put_if_created(key, value.into(), lease, holding.token());
-        // The same value under the same condition: twice is as good as once.
-        let result = match txn_call(&holding.inner().calls, &request, Repeat::Safe).await {
-            Err(error) if error.code() == ErrorCode::NotFound => return Err(holding.lost_error()),
-            result => result?,
-        };
-        if result.succeeded {
-            Ok(())
-        } else {
-            Err(holding.lost_error())
-        }
+        self.fence().proclaim(value.into()).await
     }
 
     /// Writes a key only if this is still the leader; see [`Fence::put`].
@@ -384,7 +384,7 @@ impl Leadership {
         key: impl Into<Vec<u8>>,
         value: impl Into<Vec<u8>>,
     ) -> Result<PutResult, Error> {
-        self.holding.fence().put(key, value).await
+        self.guard.fence().put(key, value).await
     }
 
     /// The same with options.
@@ -397,7 +397,7 @@ impl Leadership {
         value: impl Into<Vec<u8>>,
         options: PutOptions,
     ) -> Result<PutResult, Error> {
-        self.holding.fence().put_with(key, value, options).await
+        self.guard.fence().put_with(key, value, options).await
     }
 
     /// Runs a transaction only if this is still the leader.
@@ -405,13 +405,13 @@ impl Leadership {
     /// # Errors
     /// As [`Fence::txn`].
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
-        self.holding.fence().txn(txn).await
+        self.guard.fence().txn(txn).await
     }
 
     /// A cloneable handle for the same writes, to pass to other tasks.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        self.holding.fence().clone()
+        self.guard.fence()
     }
 
     /// Registers an instance for as long as this leads, with [`TOKEN_METADATA`] and
@@ -421,7 +421,7 @@ impl Leadership {
     /// # Errors
     /// [`ErrorCode::LockLost`] if this is not the leader any more; otherwise as [`Client::register`].
     pub async fn register(&self, registration: Registration) -> Result<Registered, Error> {
-        self.holding.fence().register(registration).await
+        self.guard.fence().register(registration).await
     }
 
     /// Deregisters this leader's instances and resigns; the next candidate can lead when this
@@ -432,18 +432,40 @@ impl Leadership {
     /// [`ErrorCode::Timeout`] if no server answers: it is then given up in the background, by its
     /// time to live at the latest.
     pub async fn resign(self) -> Result<(), Error> {
-        self.holding.fence().deregister_all().await;
-        self.holding.release().await
+        self.guard.unlock().await
     }
 }
 
-impl Guard for Leadership {
-    fn fence(&self) -> Fence {
-        self.fence()
+impl Fence {
+    /// [`Leadership::proclaim`], for the bindings.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    pub async fn proclaim(&self, value: Vec<u8>) -> Result<(), Error> {
+        let (client, hold) = (self.client()?, &self.hold);
+        let request = put_if_created(&hold.key, value, hold.lease_id, hold.token);
+        // The same value under the same condition: twice is as good as once.
+        match txn_call(&client.inner.calls, &request, Repeat::Safe).await {
+            Ok(result) if result.succeeded => Ok(()),
+            Err(error) if error.code() != ErrorCode::NotFound => Err(error),
+            _ => Err(hold.lost_error()),
+        }
     }
+}
 
-    fn release(self) -> impl Future<Output = Result<(), Error>> + Send {
-        self.resign()
+/// For the bindings: the guard's `unlock` resigns.
+#[doc(hidden)]
+impl From<Leadership> for LockGuard {
+    fn from(leadership: Leadership) -> Self {
+        leadership.guard
+    }
+}
+
+#[doc(hidden)]
+impl AsRef<LockGuard> for Leadership {
+    fn as_ref(&self) -> &LockGuard {
+        &self.guard
     }
 }
 

@@ -241,6 +241,17 @@ impl From<CallError> for Error {
     }
 }
 
+/// Whether no server has completed the request.
+pub(crate) fn is_outage(error: &Error) -> bool {
+    matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
+}
+
+/// Whether the cluster takes no writes until it or its standby is promoted.
+pub(crate) fn is_standby(error: &Error) -> bool {
+    error.code() == ErrorCode::FailedPrecondition
+        && error.message().contains("this cluster is a standby")
+}
+
 /// The error of a status that rejects the client's certificate or credentials, or denies a permission.
 #[must_use]
 pub fn denial(status: &Status) -> Option<Error> {

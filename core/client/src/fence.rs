@@ -69,7 +69,6 @@ impl Fence {
         op: Op,
     ) -> Result<(Option<OpResult>, i64), Error> {
         let (client, hold) = (self.client()?, &self.hold);
-        hold.observe_worker();
         // After a restore, another holder can create the same key at the same revision.
         let is_held = [
             Compare::create_revision(&*hold.key, Comparison::Equal, hold.token),

@@ -2,7 +2,6 @@
 
 mod ending;
 mod limits;
-mod workers;
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -19,12 +18,11 @@ pub use self::ending::Closing;
 pub(crate) use self::ending::Holds;
 pub use self::limits::HoldLimits;
 pub(crate) use self::limits::Supervision;
-pub use self::workers::Worker;
-use self::workers::Workers;
 use crate::client::Inner;
 use crate::driver::call::closed;
 use crate::driver::leases::LeaseStatus;
-use crate::engine::hold::{Event, LOST, State};
+use crate::engine::hold::{BLOCK_ENDED, Cause, Event, LOST, OVERDUE, State};
+use crate::engine::job::Standing;
 use crate::error::{Operation, is_denial};
 use crate::fence::Fence;
 use crate::lease::Lease;
@@ -81,8 +79,11 @@ pub(crate) struct Hold {
     state: watch::Sender<State>,
     /// Cancelled when the hold's task has ended, after any revocation of its own.
     pub(crate) settled: CancellationToken,
-    workers: Mutex<Workers>,
     is_scoped: AtomicBool,
+    /// Whether a loop ends the guard if its work outlasts a limit. Until then, the lease is renewed.
+    is_job: AtomicBool,
+    /// Whether the program has declared that the work ends before the client is closed.
+    ends_before_close: AtomicBool,
     is_collectable: AtomicBool,
     /// Whether its work runs in another process.
     is_remote: AtomicBool,
@@ -123,9 +124,32 @@ impl Hold {
             .await;
     }
 
-    /// Records that the calling thread or task works under the guard.
-    pub(crate) fn observe_worker(&self) {
-        self.workers.lock().observe();
+    /// The state of a job's guard, for [`crate::engine::job`].
+    pub(crate) fn standing(&self) -> Standing {
+        match self.state().loss() {
+            Some(OVERDUE) => Standing::Overdue,
+            None | Some(BLOCK_ENDED) if !self.lease.is_lost() => Standing::Held,
+            _ => Standing::Lost,
+        }
+    }
+
+    /// The cause of the loss, if the work has not ended since.
+    pub(crate) fn outlasted(&self) -> Option<Cause> {
+        Some(self.state())
+            .filter(|state| !state.has_ended())?
+            .loss()
+    }
+
+    pub(crate) async fn lost(self: Arc<Self>) {
+        tokio::select! {
+            biased;
+            () = self.lease.clone().lost() => {}
+            () = self.until(|state| state.loss().is_some()) => {}
+        }
+    }
+
+    pub(crate) fn remaining(&self) -> Duration {
+        self.lease.remaining()
     }
 
     /// Reads the clock, since the hold's task may not have run after a pause.
@@ -205,7 +229,8 @@ impl Holding {
             ttl: lease.ttl(),
             state: watch::Sender::new(State::Held),
             settled: CancellationToken::new(),
-            workers: Mutex::new(Workers::observed()),
+            is_job: AtomicBool::new(false),
+            ends_before_close: AtomicBool::new(false),
             is_scoped: AtomicBool::new(false),
             is_collectable: AtomicBool::new(false),
             is_remote: AtomicBool::new(false),
@@ -237,14 +262,6 @@ impl Holding {
         self.fence().hold.verdict.lock().clone()
     }
 
-    pub(crate) fn name(&self) -> &str {
-        &self.fence().hold.name
-    }
-
-    pub(crate) fn key(&self) -> &[u8] {
-        &self.fence().hold.key
-    }
-
     pub(crate) fn token(&self) -> i64 {
         self.fence().hold.token
     }
@@ -254,20 +271,7 @@ impl Holding {
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        self.fence().hold.observe_worker();
         self.fence().hold.is_lost()
-    }
-
-    pub(crate) fn lost(&self) -> impl Future<Output = ()> + Send + use<> {
-        let hold = self.fence().hold.clone();
-        async move {
-            hold.observe_worker();
-            tokio::select! {
-                biased;
-                () = hold.lease.clone().lost() => {}
-                () = hold.until(|state| state.loss().is_some()) => {}
-            }
-        }
     }
 
     pub(crate) fn lost_error(&self) -> Error {
@@ -294,7 +298,7 @@ impl Holding {
     /// # Errors
     /// [`ErrorCode::LockLost`] if it was lost before; [`ErrorCode::Unavailable`] or
     /// [`ErrorCode::Timeout`] if no server answers: it then ends by its time to live at the latest.
-    /// [`ErrorCode::Closed`] if its owner has released it by closing the client.
+    /// [`ErrorCode::Closed`] if closing the client has released it.
     pub(crate) async fn release(self) -> Result<(), Error> {
         let hold = self.fence().hold.clone();
         let was_lost = hold.is_lost();

@@ -70,9 +70,6 @@ mod status;
 mod traffic;
 mod waiting;
 pub mod watch;
-// For the bindings. Not a stable API.
-#[doc(hidden)]
-pub mod worker_loop;
 
 /// Authenticated gRPC channels for the `quorate` command line. Not a stable API.
 #[doc(hidden)]
@@ -99,7 +96,7 @@ pub use engine::view::CacheState;
 pub use error::{Error, ErrorCode};
 pub use health::Check;
 #[doc(hidden)]
-pub use holding::{Closing, Worker};
+pub use holding::Closing;
 pub use identity::caller_of_certificate_der;
 pub use metrics::{BackupMetrics, Metrics, ServiceCounts};
 #[doc(hidden)]

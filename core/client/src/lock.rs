@@ -18,8 +18,10 @@
 //! its lock, unless it has [`HoldLimits`].
 
 use std::fmt;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use antidote::Mutex;
 use futures::future::BoxFuture;
 use quorate_types::Error;
 
@@ -129,88 +131,122 @@ type Ending = Box<
 /// A held lock or permit, renewed in the background. Dropping it releases it in the background.
 #[must_use = "a dropped guard releases the lock"]
 pub struct LockGuard {
+    fence: Fence,
+    /// Empty once a loop has ended the guard of an abandoned job.
+    held: Arc<Mutex<Option<Held>>>,
+}
+
+struct Held {
     holding: Holding,
     on_finish: Option<Ending>,
     on_unlock: Option<Ending>,
 }
 
+/// Lets a loop end a guard that the program has. It does not keep that held.
+pub(crate) struct WeakGuard {
+    pub(crate) fence: Fence,
+    held: Weak<Mutex<Option<Held>>>,
+}
+
+impl WeakGuard {
+    /// Takes the guard from the program, unless that has ended it.
+    pub(crate) fn take(self) -> Option<LockGuard> {
+        let held = self.held.upgrade()?.lock().take()?;
+        let (fence, held) = (self.fence, Arc::new(Mutex::new(Some(held))));
+        Some(LockGuard { fence, held })
+    }
+}
+
 impl LockGuard {
     pub(crate) fn new(holding: Holding) -> Self {
-        Self {
+        let fence = holding.fence().clone();
+        let held = Held {
             holding,
             on_finish: None,
             on_unlock: None,
-        }
+        };
+        let held = Arc::new(Mutex::new(Some(held)));
+        Self { fence, held }
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakGuard {
+        let (fence, held) = (self.fence(), Arc::downgrade(&self.held));
+        WeakGuard { fence, held }
+    }
+
+    fn take(self) -> Result<Held, Error> {
+        let held = self.held.lock().take();
+        held.ok_or_else(|| self.fence.hold.lost_error())
     }
 
     /// Sets what [`LockGuard::finish`] does.
     pub(crate) fn on_finish<F>(
-        mut self,
+        self,
         finish: impl FnOnce(Holding, Option<Duration>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.on_finish = Some(Box::new(|holding, timeout| {
-            Box::pin(finish(holding, timeout))
-        }));
+        if let Some(held) = &mut *self.held.lock() {
+            held.on_finish = Some(Box::new(|holding, timeout| {
+                Box::pin(finish(holding, timeout))
+            }));
+        }
         self
-    }
-
-    pub(crate) fn holding(&self) -> &Holding {
-        &self.holding
     }
 
     /// Sets what [`LockGuard::unlock`] does.
     pub(crate) fn on_unlock<F>(
-        mut self,
+        self,
         unlock: impl FnOnce(Holding) -> F + Send + Sync + 'static,
     ) -> Self
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        self.on_unlock = Some(Box::new(|holding, _| Box::pin(unlock(holding))));
+        if let Some(held) = &mut *self.held.lock() {
+            held.on_unlock = Some(Box::new(|holding, _| Box::pin(unlock(holding))));
+        }
         self
     }
 
     /// The lock's name.
     #[must_use]
     pub fn name(&self) -> &str {
-        self.holding.name()
+        &self.fence.hold.name
     }
 
     /// The key that stands for this holder.
     #[must_use]
     pub fn key(&self) -> &[u8] {
-        self.holding.key()
+        &self.fence.hold.key
     }
 
     /// The fencing token: the revision at which the key was created. It is greater than that of
     /// every earlier holder that this one had to wait for.
     #[must_use]
     pub fn token(&self) -> i64 {
-        self.holding.token()
+        self.fence.hold.token
     }
 
     /// Whether the lock is lost, by a clock that counts suspend. `false` is a snapshot, not a
     /// promise: see [`LockGuard::token`].
     #[must_use]
     pub fn is_lost(&self) -> bool {
-        self.holding.is_lost()
+        self.fence.hold.is_lost()
     }
 
     /// The time until the lease's deadline, unless it is renewed before. For the command line.
     #[doc(hidden)]
     #[must_use]
     pub fn remaining(&self) -> Duration {
-        self.holding.remaining()
+        self.fence.hold.remaining()
     }
 
     /// Resolves when the lock is lost: it could not be renewed in time, its lease was revoked or its
     /// key deleted by somebody else, the cluster was restored or replaced, it exceeded a limit, or the client was closed.
     /// It never resolves after a release.
     pub fn lost(&self) -> impl Future<Output = ()> + Send + 'static {
-        self.holding.lost()
+        self.fence.hold.clone().lost()
     }
 
     /// Writes a key only if the lock is still held; see [`Fence::put`].
@@ -222,7 +258,7 @@ impl LockGuard {
         key: impl Into<Vec<u8>>,
         value: impl Into<Vec<u8>>,
     ) -> Result<PutResult, Error> {
-        self.holding.fence().put(key, value).await
+        self.fence.put(key, value).await
     }
 
     /// The same with options.
@@ -235,7 +271,7 @@ impl LockGuard {
         value: impl Into<Vec<u8>>,
         options: PutOptions,
     ) -> Result<PutResult, Error> {
-        self.holding.fence().put_with(key, value, options).await
+        self.fence.put_with(key, value, options).await
     }
 
     /// Runs a transaction only if the lock is still held.
@@ -243,13 +279,13 @@ impl LockGuard {
     /// # Errors
     /// As [`Fence::txn`].
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult, Error> {
-        self.holding.fence().txn(txn).await
+        self.fence.txn(txn).await
     }
 
     /// A cloneable handle for the same writes, to pass to other tasks.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        self.holding.fence().clone()
+        self.fence.clone()
     }
 
     /// Releases the lock; the next waiter can have it when this returns. If the future is dropped, the
@@ -259,9 +295,10 @@ impl LockGuard {
     /// [`ErrorCode::LockLost`](crate::ErrorCode) if it was lost before; `Unavailable` or `Timeout`
     /// if no server answers: it is then released in the background, by its time to live at the latest.
     pub async fn unlock(self) -> Result<(), Error> {
-        match self.on_unlock {
-            Some(unlock) => unlock(self.holding, None).await,
-            None => self.holding.release().await,
+        let held = self.take()?;
+        match held.on_unlock {
+            Some(unlock) => unlock(held.holding, None).await,
+            None => held.holding.release().await,
         }
     }
 
@@ -270,10 +307,11 @@ impl LockGuard {
     /// # Errors
     /// Those of the recipe's own method.
     #[doc(hidden)]
-    pub async fn finish(mut self, timeout: Option<Duration>) -> Result<(), Error> {
-        match self.on_finish.take() {
-            Some(finish) => finish(self.holding, timeout).await,
-            None => self.unlock().await,
+    pub async fn finish(self, timeout: Option<Duration>) -> Result<(), Error> {
+        let held = self.take()?;
+        match held.on_finish.or(held.on_unlock) {
+            Some(finish) => finish(held.holding, timeout).await,
+            None => held.holding.release().await,
         }
     }
 }

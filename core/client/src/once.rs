@@ -146,8 +146,6 @@ impl Once {
             return Ok(false);
         };
         run.fence().set_scoped();
-        // A task can close the client beside this future, so it does not own the run.
-        run.fence().set_worker(None);
         if let Err(error) = job(&run.guard).await {
             // If this fails, the run ends with its lease. The job's error is the one to report.
             let _ = run.release().await;

@@ -20,7 +20,7 @@ use crate::driver::{leader_check, now};
 use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
-use crate::error::{NO_LEADER, NO_QUORUM, Operation};
+use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_standby};
 use crate::holding::{Grant, HoldLimits, Supervision};
 use crate::kv::{RangeResult, TxnResult, range, txn_call};
 use crate::lease::{Lease, grant};
@@ -318,9 +318,11 @@ where
     }
 }
 
-/// Whether a `run` outlasts this error: a retry can cure it, or the password file has yet to follow a new password.
+/// Whether a `run` outlasts this error: a retry can cure it, a promotion is to come, or the password file has yet to
+/// follow a new password.
 pub(crate) fn may_pass(inner: &Inner, error: &Error) -> bool {
     error.is_retryable()
+        || is_standby(error)
         || (error.code() == ErrorCode::Unauthenticated
             && inner.calls.servers().dialer().awaits_password())
 }

@@ -46,9 +46,14 @@ impl Timetable {
             name => time_zone(name).map_err(|cause| format!("invalid zone {name:?}: {cause}"))?,
         };
         let text = Vec::from_iter(input::trim(when).split_whitespace()).join(" ");
-        let text = text.to_lowercase();
+        let (is_capital_m, text) = (text.ends_with('M'), text.to_lowercase());
         let period = text.trim_start_matches('@').trim_start_matches("every ");
         let (rule, when) = match input::duration(period, Some(Duration::from_secs(1))) {
+            Ok(_) if is_capital_m && !period.contains(['t', 'h']) => {
+                return Err(format!(
+                    "the period {when:?} could be months or minutes; write m for minutes, or a cron expression such as \"0 0 1 * *\""
+                ));
+            }
             Ok(length) if (MIN_PERIOD..=MAX_PERIOD).contains(&length) => {
                 let length = Duration::from_millis((length.as_secs_f64() * 1000.0).round() as u64);
                 let zone = zone.clone();
@@ -60,15 +65,8 @@ impl Timetable {
                 ));
             }
             Err(_) => {
-                let parser = CronParser::builder()
-                    .seconds(Seconds::Optional)
-                    .sloppy_ranges(true)
-                    .fixed_time_rule(FixedTimeRule::NoWildcard);
-                let cron = parser.build().parse(&text).map_err(|cause| {
-                    format!(
-                        "invalid schedule {when:?}: expected a period such as 15m, or a cron expression such as \"30 2 * * mon-fri\" ({cause})"
-                    )
-                })?;
+                let cron =
+                    cron(&text).map_err(|cause| format!("invalid schedule {when:?}: {cause}"))?;
                 (Rule::Cron(Box::new(cron)), text)
             }
         };
@@ -120,6 +118,34 @@ impl Timetable {
         }
         Some(latest)
     }
+}
+
+/// Parses an expression in lower case, with single spaces.
+fn cron(text: &str) -> Result<Cron, String> {
+    let fields = Vec::from_iter(text.split(' '));
+    let first = if fields.len() == 5 { 2 } else { 3 };
+    let [day, month, weekday] = [0, 1, 2].map(|at| fields.get(first + at).copied().unwrap_or(""));
+    // Only Quartz and its kin need a question mark. They count the weekdays from 1 for Sunday, and AWS ends with the year.
+    let mut weekdays = (weekday.split(',')).flat_map(|entry| entry.split(['/', '#']).next());
+    if text.contains('?') && weekdays.any(|days| days.contains(|c: char| c.is_ascii_digit())) {
+        return Err(
+            "Quartz and cron number the weekdays differently; write their names, such as mon-fri"
+                .to_owned(),
+        );
+    }
+    if month.contains('?') {
+        return Err("six fields begin with the seconds; remove the year at the end".to_owned());
+    }
+    // In cron, either day field is enough only if neither begins with a star.
+    let needs_both = [day, weekday].iter().any(|field| field.starts_with('*'));
+    let parser = CronParser::builder()
+        .seconds(Seconds::Optional)
+        .sloppy_ranges(true)
+        .dom_and_dow(needs_both)
+        .fixed_time_rule(FixedTimeRule::NoWildcard);
+    parser.build().parse(text).map_err(|cause| {
+        format!("expected a period such as 15m, or a cron expression such as \"30 2 * * mon-fri\" ({cause})")
+    })
 }
 
 /// A period in its largest whole unit.
@@ -188,6 +214,7 @@ mod tests {
             "Every 90 minutes",
             "@every 1.5h",
             "PT90M",
+            "1H30M",
         ] {
             assert_eq!(stored(when, ""), "\"every 90m\" in UTC");
         }
@@ -205,6 +232,12 @@ mod tests {
             "0 0 30 2 *",
             "@reboot",
             "-5m",
+            "1M",
+            "every 3 M",
+            "0 0 3 ? * 2",
+            "0 0 3 ? * 6#3",
+            "0 0 3 ? * mon,6L",
+            "0 3 * * ? *",
         ] {
             assert!(Timetable::parse(wrong, "").is_err(), "{wrong}");
         }
@@ -212,6 +245,42 @@ mod tests {
     }
 
     proptest! {
+        /// The model is Vixie cron's test of a day.
+        #[test]
+        fn a_line_has_the_days_that_cron_gives_it(
+            (day, days) in prop::sample::select(vec![
+                ("*", Vec::from_iter(1..=31)),
+                ("*/1", Vec::from_iter(1..=31)),
+                ("*/10", vec![1, 11, 21, 31]),
+                ("1-31/10", vec![1, 11, 21, 31]),
+                ("5,*/20", vec![1, 5, 21]),
+                ("*/20,5", vec![1, 5, 21]),
+                ("13", vec![13]),
+            ]),
+            (weekday, weekdays) in prop::sample::select(vec![
+                ("*", Vec::from_iter(0..7)),
+                ("*/2", vec![0, 2, 4, 6]),
+                ("0-6", Vec::from_iter(0..7)),
+                ("7", vec![0]),
+                ("5-7", vec![5, 6, 0]),
+                ("mon,fri", vec![1, 5]),
+            ]),
+            seconds in prop::sample::select(&["", "0 "][..]),
+        ) {
+            let timetable = Timetable::parse(&format!("{seconds}0 0 {day} * {weekday}"), "").unwrap();
+            let (from, to) = (at("2027-01-01T00:00Z"), at("2028-01-01T00:00Z"));
+            let is_due = |time: &i64| {
+                let date = Timestamp::from_millisecond(*time).unwrap().to_zoned(TimeZone::UTC);
+                let matches = (days.contains(&date.day()), weekdays.contains(&date.weekday().to_sunday_zero_offset()));
+                match day.starts_with('*') || weekday.starts_with('*') {
+                    true => matches.0 && matches.1,
+                    false => matches.0 || matches.1,
+                }
+            };
+            let expected = Vec::from_iter((from..to).step_by(86_400_000).filter(is_due));
+            prop_assert_eq!(Vec::from_iter(times(&timetable, from - 1).take_while(|time| *time < to)), expected);
+        }
+
         /// Replicas ask at different moments, and must get the same times.
         #[test]
         fn the_times_do_not_depend_on_when_one_asks(

@@ -8,6 +8,7 @@
 //! - [`origin`]: the marks on instances from other regions and registries;
 //! - [`selector`]: which instances of a service a consumer wants;
 //! - [`input`]: the grammar of durations, sizes and other values that people type;
+//! - [`printable`]: untrusted text for a terminal or a log;
 //! - [`latency`]: the buckets of the latency histograms that clients report;
 //! - [`error`]: the one list of error codes, the same in every language.
 
@@ -17,6 +18,7 @@ pub mod instance;
 pub mod latency;
 pub mod list;
 pub mod origin;
+pub mod printable;
 pub mod selector;
 pub mod service;
 pub mod status;

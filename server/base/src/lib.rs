@@ -29,7 +29,7 @@ pub mod links;
 pub mod peer_client;
 pub mod peer_state;
 pub mod policy_json;
-pub mod printable;
+pub use quorate_types::printable;
 pub mod probe;
 pub mod quota;
 pub mod quota_json;

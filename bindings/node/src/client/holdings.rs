@@ -4,16 +4,16 @@ use napi::Env;
 use napi::bindgen_prelude::{BigInt, PromiseRaw};
 use napi_derive::napi;
 use quorate::Client;
-use quorate::lock::{DEFAULT_TTL, LockRequest};
+use quorate::lock::{DEFAULT_TTL, LockGuard, LockRequest};
 
 use super::Core;
 use crate::arguments::{Bytes, Text, count, lease_id, milliseconds};
 use crate::delivery::Cancel;
 use crate::errors::Result;
 use crate::limits::{self, Limits};
-use crate::locks::{Guard, Leadership, Lease};
+use crate::locks::{Guard, Lease};
+use crate::runner::Runner;
 use crate::stream::Stream;
-use crate::turns::Turns;
 use crate::values::{Leader, LeaseInfo};
 
 /// Which lock to take, and how.
@@ -91,7 +91,7 @@ impl Core {
         timeout_ms: Option<f64>,
         limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
-    ) -> Result<PromiseRaw<'env, Leadership>> {
+    ) -> Result<PromiseRaw<'env, Guard>> {
         let mut election = self.client.election(name.0).limits(limits::take(limits));
         if let Some(ttl) = ttl_ms {
             election = election.ttl(milliseconds(ttl)?);
@@ -99,25 +99,23 @@ impl Core {
         if let Some(timeout) = timeout_ms {
             election = election.timeout(milliseconds(timeout)?);
         }
-        self.run(
-            env,
-            cancel,
-            |_| async move { election.campaign(value.0).await },
-        )
+        self.run(env, cancel, |_| async move {
+            election.campaign(value.0).await.map(LockGuard::from)
+        })
     }
 
     /// The turns of `election.run`.
     #[napi]
-    pub fn turns(
+    pub fn leader_runner(
         &self,
         #[napi(ts_arg_type = "string")] name: Text,
         #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
         ttl_ms: Option<f64>,
         limits: Option<&mut Limits>,
-    ) -> Result<Turns> {
+    ) -> Result<Runner> {
         let ttl = ttl_ms.map_or(Ok(DEFAULT_TTL), milliseconds)?;
         let election = self.client.election(name.0).limits(limits::take(limits));
-        Ok(Turns(election.ttl(ttl).worker_loop(value.0).into()))
+        Runner::new(Ok(election.ttl(ttl).runner(value.0)))
     }
 
     /// Who leads now.

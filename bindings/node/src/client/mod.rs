@@ -16,7 +16,7 @@ use std::rc::Rc;
 use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
-use quorate::{Client, Closing, Error};
+use quorate::{Client, Error};
 use quorate_bridge::ClientId;
 
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending};
@@ -101,7 +101,7 @@ impl Core {
         let (id, client) = (self.id, self.client.clone());
         // A task of its own, so that cancelling the call does not stop it.
         let closing = crate::runtime::handle()?.spawn(async move {
-            client.close_as(Closing::By(None)).await;
+            client.close().await;
             RUNTIMES.forget(id);
         });
         self.run(env, cancel, move |_| async move {

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, tzinfo
 from functools import partial
 
-from quorate import _closing, _loop, _quorate
+from quorate import _loop, _quorate
 from quorate._async_handles import (
     AsyncLease,
     AsyncLock,
@@ -25,7 +25,7 @@ from quorate._election import AsyncElection
 from quorate._handles import registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._once import AsyncOnce, AsyncRun
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
 from quorate._partitions import AsyncPartitions
 from quorate._queue import AsyncQueue
 from quorate._schedule import AsyncSchedule
@@ -58,10 +58,10 @@ class AsyncClient(BaseClient):
         """Ends everything this client does for the program: instances are deregistered, and
         iterators end. Afterwards every call raises ``ClosedError``.
 
-        Every guard signals its loss. Those of the calling task are released, except in a signal
-        handler. Any other passes on when its block ends; without a block, at the latest after its TTL.
+        Every guard signals its loss. It passes on when its block ends or the program releases it; without
+        a block, at the latest after its TTL.
         """
-        await _loop.run(_closing.close(self._core))
+        await _loop.run(self._close())
 
     async def __aenter__(self) -> AsyncClient:
         return self
@@ -99,14 +99,13 @@ class AsyncClient(BaseClient):
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
         ``keep=False``: end it when its last reference goes.
         """
-        site = call_site()
 
         async def make() -> AsyncRegistration:
             operation = registering(
                 self._core, service, address, id, weight, zone, version, metadata, status, ttl
             )
-            registration = AsyncRegistration(await _loop.run(operation), site)
-            return hand_over(registration, self._core, site, keep)
+            registration = AsyncRegistration(await _loop.run(operation))
+            return hand_over(registration, self._core, keep)
 
         return Entering(make)
 
@@ -189,12 +188,11 @@ class AsyncClient(BaseClient):
         """Takes the lock if nobody holds it and nobody waits for it, or raises
         ``ConflictError``. Await it, or enter it with ``async with``. ``keep=False``: end it when its last reference goes. ``shared``: a read lock, which other shared
         holders do not block."""
-        site = call_site()
 
         async def make() -> AsyncLockGuard:
             started = start_limits(limits, check_in_task)
             guard = await _loop.run(self._core.try_lock(name, ttl, shared, started))
-            return hand_over(AsyncLockGuard(guard, cancel_on_loss), self._core, site, keep)
+            return hand_over(AsyncLockGuard(guard, cancel_on_loss), self._core, keep)
 
         return Entering(make)
 
@@ -222,11 +220,10 @@ class AsyncClient(BaseClient):
     def lease(self, ttl: Duration, *, keep: bool = True) -> Entering[AsyncLease]:
         """Takes a lease of so many seconds, and renews it. Await it, or enter it with
         ``async with``. ``keep=False``: end it when its last reference goes."""
-        site = call_site()
 
         async def make() -> AsyncLease:
             lease = AsyncLease(self._core, await _loop.run(self._core.lease(ttl)))
-            return hand_over(lease, self._core, site, keep)
+            return hand_over(lease, self._core, keep)
 
         return Entering(make)
 
@@ -280,9 +277,9 @@ class AsyncClient(BaseClient):
         when: Duration,
         zone: str | tzinfo = "UTC",
         *,
-        grace: Duration = 300.0,
+        grace: Duration | None = None,
         overlap: bool = False,
-        ttl: Duration = 10.0,
+        ttl: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> AsyncSchedule:
         """See ``Client.schedule``."""
@@ -297,7 +294,7 @@ class AsyncClient(BaseClient):
         weight: int | str = 100,
         worker: str | None = None,
         grace: Duration | None = None,
-        handover_timeout: Duration = 30.0,
+        handover_timeout: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> AsyncPartitions:
         """See ``Client.partitions``."""

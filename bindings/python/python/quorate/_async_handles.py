@@ -16,7 +16,7 @@ from quorate._errors import ForkedClientError, LockLostError, QuorateError, Quor
 from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._logging import logger
-from quorate._ownership import Acquisitions, call_site, hand_over
+from quorate._ownership import Acquisitions, hand_over
 from quorate._values import (
     Duration,
     HasId,
@@ -31,7 +31,7 @@ from quorate._values import (
 T = TypeVar("T")
 Self = TypeVar("Self", bound="_AsyncHeld")
 Held = TypeVar("Held", bound="_AsyncHeld")
-Guard = TypeVar("Guard", bound="_AsyncFenced")
+Guard = TypeVar("Guard", bound="AsyncFenced")
 
 
 class AsyncStream(Generic[T]):
@@ -108,7 +108,6 @@ class AsyncLostSignal:
 
     async def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
-        self._handle._add_worker()
         return await _loop.run(self._handle._losable.wait_lost(timeout))
 
 
@@ -219,24 +218,32 @@ class Entering(Coroutine[Any, Any, Held], Generic[Held]):
         await held.__aexit__(kind, error, traceback)
 
 
-class _AsyncFenced(Fenced, _AsyncRenewed):
+class AsyncFenced(Fenced, _AsyncRenewed):
     """Guards a block, and offers fenced writes."""
 
-    #: Cancel the block's task on a loss of this.
-    _guarded: Losable | None = None
+    #: The guard's kind, for errors.
+    _kind: ClassVar[str]
     _watch: _LossWatch | None = None
 
+    def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
+        super().__init__(guard)
+        self._cancel_on_loss = cancel_on_loss
+
     def _lost_error(self) -> QuorateError:
-        raise NotImplementedError
+        return LockLostError(f'{self._kind} "{self._guard.name}" was lost; the block was cancelled')
 
     async def _give_up(self) -> None:
-        await _loop.run(self._release())
+        await _loop.run(self._guard.unlock())
 
     async def __aenter__(self: Guard) -> Guard:
         self._begin_block(is_async=True)
-        if self._guarded is not None:
-            self._watch = _LossWatch(self._guarded)
+        if self._cancel_on_loss:
+            self._watch = _LossWatch(self._guard)
         return self
+
+    async def _was_cancelled_by_loss(self, error: BaseException | None) -> bool:
+        watch, self._watch = self._watch, None
+        return watch is not None and await watch.end(error)
 
     async def __aexit__(
         self,
@@ -244,11 +251,10 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        watch, self._watch = self._watch, None
-        is_lost = watch is not None and await watch.end(error)
+        is_lost = await self._was_cancelled_by_loss(error)
         if not self._releases_later(error):
             if is_lost:
-                _loop.start(self._release())
+                _loop.start(self._guard.unlock())
             else:
                 await self._end_block(error)
         if is_lost and (error is None or isinstance(error, asyncio.CancelledError)):
@@ -264,8 +270,7 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     ) -> PutResult:
         """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
         raises ``LockLostError``."""
-        self._add_worker()
-        return await _loop.run(self._fence.put(key, value, lease, previous))
+        return await _loop.run(self._guard.put(key, value, lease, previous))
 
     async def txn(
         self,
@@ -275,28 +280,10 @@ class _AsyncFenced(Fenced, _AsyncRenewed):
     ) -> TxnResult:
         """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
         branch and raises ``LockLostError``."""
-        self._add_worker()
-        return await _loop.run(self._fence.txn(list(when), list(then), list(otherwise)))
+        return await _loop.run(self._guard.txn(list(when), list(then), list(otherwise)))
 
 
-class _AsyncGuard(_AsyncFenced):
-    #: What is held, for errors.
-    _kind: ClassVar[str]
-
-    def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
-        super().__init__(guard)
-        self._guard = guard
-        if cancel_on_loss:
-            self._guarded = guard
-
-    def _release(self) -> _quorate.Operation[None]:
-        return self._guard.unlock()
-
-    def _lost_error(self) -> QuorateError:
-        return LockLostError(f'{self._kind} "{self._guard.name}" was lost; the block was cancelled')
-
-
-class AsyncWork(_AsyncGuard):
+class AsyncWork(AsyncFenced):
     """A claim, run or participant. Its ``async with`` block completes it, unless an exception or a
     cancellation ends the block, which releases it."""
 
@@ -313,7 +300,7 @@ class AsyncWork(_AsyncGuard):
                 await _loop.run(self._guard.finish(self._timeout))
 
 
-class AsyncLockGuard(_AsyncGuard):
+class AsyncLockGuard(AsyncFenced):
     """A held lock, permit or barrier, renewed in the background."""
 
     _consequence = "the lock was released"
@@ -358,7 +345,7 @@ class AsyncLock:
         held = await _loop.run(self._request(start_limits(self._limits, check_in_task)))
         guard = AsyncLockGuard(held, self._cancel_on_loss)
         self._acquisitions.add(guard, id(asyncio.current_task()))
-        return hand_over(guard, self._core, call_site(), keep)
+        return hand_over(guard, self._core, keep)
 
     async def release(self) -> None:
         """Releases the lock that this object acquired. Raises ``LockLostError`` if it was lost
@@ -380,18 +367,16 @@ class AsyncLock:
         await guard.__aexit__(kind, error, traceback)
 
 
-class AsyncLeadership(_AsyncFenced):
+class AsyncLeadership(AsyncFenced):
     """Leadership, renewed in the background."""
 
     _consequence = "the leadership was resigned"
+    _kind = "leadership of"
 
-    def __init__(self, core: _quorate.Core, leadership: _quorate.Leadership, cancel_on_loss: bool) -> None:
-        super().__init__(leadership)
+    def __init__(self, core: _quorate.Core, leadership: _quorate.Guard, cancel_on_loss: bool) -> None:
+        super().__init__(leadership, cancel_on_loss)
         self._core = core
-        self._leadership = leadership
         self.name = leadership.name
-        if cancel_on_loss:
-            self._guarded = leadership
 
     def register(
         self,
@@ -409,29 +394,22 @@ class AsyncLeadership(_AsyncFenced):
     ) -> Entering[AsyncRegistration]:
         """Like the client's ``register``, but the instance is listed only while this leadership is
         held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
-        site = call_site()
         instance = service, address, id, weight, zone, version, metadata, status, ttl
 
         async def make() -> AsyncRegistration:
-            registered = await _loop.run(registering(self._core, *instance, self._fence))
-            return hand_over(AsyncRegistration(registered, site), self._core, site, keep)
+            registered = await _loop.run(registering(self._core, *instance, self._guard))
+            return hand_over(AsyncRegistration(registered), self._core, keep)
 
         return Entering(make)
 
     async def proclaim(self, value: str | bytes) -> None:
         """Changes what others see of the leader. Raises ``LockLostError``."""
-        await _loop.run(self._leadership.proclaim(value))
+        await _loop.run(self._guard.proclaim(value))
 
     async def resign(self) -> None:
         """Gives leadership up; the next in line leads when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
         await self._give_up()
-
-    def _release(self) -> _quorate.Operation[None]:
-        return self._leadership.resign()
-
-    def _lost_error(self) -> QuorateError:
-        return LockLostError(f'leadership of "{self.name}" was lost; the block was cancelled')
 
 
 class AsyncLease(Leased, _AsyncRenewed):

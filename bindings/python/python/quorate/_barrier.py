@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncLockGuard, AsyncWork, Entering
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
 from quorate._sync_handles import LockGuard, Work
 from quorate._values import Duration
 
@@ -31,7 +31,7 @@ class Barrier(_BaseBarrier):
     def hold(self, *, ttl: Duration = 10.0, keep: bool = True) -> LockGuard:
         """Sets the barrier until the guard is released, or for ``ttl`` seconds after this program dies. Raises
         ``ConflictError`` if it is set or held. ``keep=False``: end it when its last reference goes."""
-        return hand_over(_BarrierGuard(self._barrier.hold(ttl).wait()), self._core, call_site(), keep)
+        return hand_over(_BarrierGuard(self._barrier.hold(ttl).wait()), self._core, keep)
 
     def set(self) -> None:
         """Sets the barrier until it is removed. Raises ``ConflictError`` if it is held."""
@@ -53,11 +53,10 @@ class AsyncBarrier(_BaseBarrier):
     def hold(self, *, ttl: Duration = 10.0, cancel_on_loss: bool = True, keep: bool = True) -> Entering[AsyncLockGuard]:
         """See ``Barrier.hold``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
         when the hold is lost."""
-        site = call_site()
 
         async def make() -> AsyncLockGuard:
             guard = _AsyncBarrierGuard(await _loop.run(self._barrier.hold(ttl)), cancel_on_loss)
-            return hand_over(guard, self._core, site, keep)
+            return hand_over(guard, self._core, keep)
 
         return Entering(make)
 
@@ -130,7 +129,7 @@ class DoubleBarrier(_BaseDoubleBarrier):
         """Waits until the round is complete: ``with barrier.enter():``. Raises ``QuorateTimeoutError``, or
         ``ConflictError`` if a participant has another count. ``keep=False``: end it when its last reference goes."""
         participant = Participant(self._barrier.enter().wait(), self._timeout)
-        return hand_over(participant, self._core, call_site(), keep)
+        return hand_over(participant, self._core, keep)
 
 
 class AsyncDoubleBarrier(_BaseDoubleBarrier):
@@ -139,10 +138,9 @@ class AsyncDoubleBarrier(_BaseDoubleBarrier):
     def enter(self, *, cancel_on_loss: bool = True, keep: bool = True) -> Entering[AsyncParticipant]:
         """See ``DoubleBarrier.enter``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the
         block's task when the participation is lost."""
-        site = call_site()
 
         async def make() -> AsyncParticipant:
             participant = AsyncParticipant(await _loop.run(self._barrier.enter()), self._timeout, cancel_on_loss)
-            return hand_over(participant, self._core, site, keep)
+            return hand_over(participant, self._core, keep)
 
         return Entering(make)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Literal
@@ -204,6 +205,13 @@ class BaseClient:
         """The policy in force for a service, from memory; ``None`` if it has none, or if it has
         not arrived yet. The first call subscribes to it."""
         return self._core.policy(service)
+
+    def _close(self) -> _quorate.Operation[None]:
+        # In `with` and `finally`, this is the exception that is on its way out.
+        self._core.note_exit_code(_exit.code_of(sys.exc_info()[1]))
+        if self._core.has_guards():
+            _exit.hook_os_exit()
+        return self._core.close()
 
     def may_retry(self, service: str) -> bool:
         """Whether the service can afford one more retry; takes it out of the budget if so."""

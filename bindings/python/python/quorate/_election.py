@@ -2,40 +2,21 @@
 
 from __future__ import annotations
 
-import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncLeadership, AsyncStream, Entering, check_in_task
-from quorate._errors import CancelledError, LockLostError
-from quorate._jobs import await_job, call_job, code_behind, printable
+from quorate._errors import CancelledError
 from quorate._limits import HoldLimits, start_limits
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
+from quorate._runner import Tasks, Threads
+from quorate._stopping import send_signal
 from quorate._sync_handles import Leadership, Stream, check_on_thread
 from quorate._values import Duration, Leader
 
 T = TypeVar("T")
-
-
-class _Turn:
-    """Surrounds a leadership's block. It swallows the loss, but not an error that ends ``run``."""
-
-    def __init__(self, turns: _quorate.Turns) -> None:
-        self._turns = turns
-        self.failure: Exception | None = None
-
-    def continues(self, fence: _quorate.Fence, error: Exception | None = None) -> _quorate.Operation[bool]:
-        self.failure, code = error, code_behind(error)
-        text = repr(error) if code or error is None else "".join(traceback.format_exception(error))
-        return self._turns.continues(fence, None if error is None else (code, printable(text)))
-
-    def __enter__(self) -> _Turn:
-        return self
-
-    def __exit__(self, kind: object, error: BaseException | None, _: object) -> bool:
-        return isinstance(error, LockLostError) and error is not self.failure
 
 
 class _BaseElection:
@@ -78,7 +59,7 @@ class Election(_BaseElection):
         """
         with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
             leadership = self._core.campaign(self.name, value, self._ttl, timeout, limits).wait()
-            return hand_over(Leadership(self._core, leadership), self._core, call_site(), keep)
+            return hand_over(Leadership(self._core, leadership), self._core, keep)
 
     def run(self, job: Callable[[Leadership], T], *, value: str | bytes = "") -> T:
         """Calls ``job(leadership)`` whenever this program becomes the leader, also after outages.
@@ -86,21 +67,14 @@ class Election(_BaseElection):
         A thread cannot be interrupted, so ``job`` must return once ``leadership.lost`` is set, or let a fenced write's
         error escape. No other leader starts before that. If it returns while leading, or raises for another reason
         than an outage, this resigns and does the same.
-        Raises ``ClosedError`` once the client is closed, and ``CancelledError`` after ``cancel()``.
+        Raises ``ClosedError`` once the client is closed, and ``CancelledError`` after ``cancel()``. SIGTERM and Ctrl-C
+        stop it as they do ``Queue.run``, and then have their usual effect.
         """
         with self._cancellable(start_limits(self._limits, check_on_thread)) as limits:
-            turns = self._core.turns(self.name, value, self._ttl, limits)
-            while True:
-                leadership = hand_over(Leadership(self._core, turns.next().wait()), self._core, call_site(), False)
-                with _Turn(turns) as turn, leadership:
-                    try:
-                        result: T = call_job(job, leadership)
-                    except Exception as error:
-                        if turn.continues(leadership._fence, error).wait():
-                            raise LockLostError("the turn has ended") from error
-                        raise
-                    if not turn.continues(leadership._fence).wait():
-                        return result
+            runner = self._core.leader_runner(self.name, value, self._ttl, limits)
+            loop = Threads(runner, lambda guard, _: Leadership(self._core, guard), job)
+            loop.run(send_signal)
+            return cast(T, loop.result())
 
     def leader(self) -> Leader | None:
         """Who leads now."""
@@ -124,12 +98,11 @@ class AsyncElection(_BaseElection):
         ``timeout``: seconds to wait; 0 tries once.
         ``keep=False``: end it when its last reference goes.
         """
-        site = call_site()
 
         async def make() -> AsyncLeadership:
             with self._cancellable(start_limits(self._limits, check_in_task)) as limits:
                 held = await _loop.run(self._core.campaign(self.name, value, self._ttl, timeout, limits))
-                return hand_over(AsyncLeadership(self._core, held, cancel_on_loss), self._core, site, keep)
+                return hand_over(AsyncLeadership(self._core, held, cancel_on_loss), self._core, keep)
 
         return Entering(make)
 
@@ -137,19 +110,10 @@ class AsyncElection(_BaseElection):
         """See ``Election.run``. A loss cancels ``job``. The next campaign begins once the job has ended, and so have
         the threads and child processes that it was awaiting."""
         with self._cancellable(start_limits(self._limits, check_in_task)) as limits:
-            turns = self._core.turns(self.name, value, self._ttl, limits)
-            while True:
-                leadership = AsyncLeadership(self._core, await _loop.run(turns.next()), True)
-                with _Turn(turns) as turn:
-                    async with leadership:
-                        try:
-                            result: T = await await_job(job, leadership)
-                        except Exception as error:
-                            if await _loop.run(turn.continues(leadership._fence, error)):
-                                raise LockLostError("the turn has ended") from error
-                            raise
-                        if not await _loop.run(turn.continues(leadership._fence)):
-                            return result
+            runner = self._core.leader_runner(self.name, value, self._ttl, limits)
+            loop = Tasks(runner, lambda guard, _: AsyncLeadership(self._core, guard, True), job)
+            await loop.run()
+            return cast(T, loop.result())
 
     async def leader(self) -> Leader | None:
         """Who leads now."""

@@ -4,12 +4,11 @@ something up is taken at the end of its block."""
 from __future__ import annotations
 
 import warnings
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import ClassVar, Protocol
 
 from quorate import _quorate, _testing
-from quorate._closing import Workers
 from quorate._errors import (
     ClosedError,
     ForkedClientError,
@@ -19,7 +18,7 @@ from quorate._errors import (
     UnavailableError,
 )
 from quorate._logging import logger
-from quorate._ownership import CallSite, Handle
+from quorate._ownership import Handle
 from quorate._scope import Scope, after
 from quorate._values import Duration, InstanceStatus, RemovalReason
 
@@ -40,7 +39,6 @@ class Renewed(Handle):
     def is_lost(self) -> bool:
         """Whether it is lost, without having been given up here. It reads a clock that counts
         suspend. ``False`` is a snapshot, not a promise."""
-        self._add_worker()
         return self._losable.is_lost()
 
 
@@ -51,50 +49,38 @@ class Fenced(Renewed):
     #: Whether a block that succeeds completes its work, so that nobody repeats it.
     _completes: ClassVar[bool] = False
 
-    def __init__(self, held: _quorate.Guard | _quorate.Leadership) -> None:
-        super().__init__(held)
-        self._fence = held.fence()
-        self._workers = Workers(self._fence)
+    def __init__(self, guard: _quorate.Guard) -> None:
+        super().__init__(guard)
+        self._guard = guard
         #: The key that stands for this holder.
-        self.key = held.key
+        self.key = guard.key
         #: The fencing token: greater than that of every earlier holder. What is written under a
         #: lock should carry it, since ``is_lost`` may be late.
-        self.token = held.token
+        self.token = guard.token
         _testing.track(self)
 
-    def _add_worker(self) -> None:
-        self._workers.add()
-
-    def _hand_over(self, core: _quorate.Core, keep: bool) -> None:
-        self._workers.belong_to(core)
-        if keep:
-            self._fence.set_collectable()
-
-    def _release(self) -> _quorate.Operation[None]:
-        raise NotImplementedError
+    def _keep(self) -> None:
+        self._guard.set_collectable()
 
     def _begin_block(self, *, is_async: bool) -> None:
-        self._add_worker()
         with suppress(ForkedClientError):
-            self._scope = Scope(self._fence, self._losable.is_active, is_async=is_async)
+            self._scope = Scope(self._guard, is_async=is_async)
 
-    def _release_quietly(self) -> None:
-        """Blocks, so it needs no event loop. A release that fails goes on in the background."""
-        with suppress(QuorateError):
-            self._release().wait()
+    def _leftover(self, error: BaseException | None) -> Callable[[], bool] | None:
+        """Ends the block. If work has outlived it, returns a function that tells whether the guard must stay held."""
+        scope, self._scope = self._scope, None
+        if scope is None or not (is_busy := scope.close(error))():
+            return None
+        return None if error is None and self._completes and self._guard.is_active() else is_busy
 
     def _releases_later(self, error: BaseException | None) -> bool:
         """Whether work has outlived the block. It then sees a loss, and the guard is released after it."""
-        scope, self._scope = self._scope, None
-        if scope is None or not (is_busy := scope.close(error))():
-            return False
-        if error is None and self._completes and self._losable.is_active():
+        if not (is_busy := self._leftover(error)):
             return False
         with suppress(ForkedClientError):
             was_lost = self.is_lost
-            self._fence.interrupt()
-            self._workers.disown()
-            after(is_busy, self._release_quietly)
+            self._guard.interrupt()
+            after(is_busy, self._guard.unlock)
             if was_lost and error is None:
                 raise LockLostError(f"the guard with the key {self.key!r} was lost before its block ended")
         return True
@@ -119,7 +105,7 @@ class Registered(Handle):
 
     _consequence = "the instance was deregistered"
 
-    def __init__(self, registration: _quorate.Registration, site: CallSite) -> None:
+    def __init__(self, registration: _quorate.Registration) -> None:
         self._native = self._registration = registration
         self.id = registration.id
         self.namespace = registration.namespace
@@ -127,9 +113,7 @@ class Registered(Handle):
         self.address = registration.address
         _testing.track(self)
         if registration.warning is not None:
-            warnings.warn_explicit(
-                registration.warning, RuntimeWarning, site.filename, site.line, site.module
-            )
+            warnings.warn(registration.warning, RuntimeWarning, stacklevel=3)
 
     @property
     def revision(self) -> int:
@@ -169,7 +153,7 @@ def registering(
     metadata: Mapping[str, str] | None,
     status: InstanceStatus,
     ttl: Duration,
-    leader: _quorate.Fence | None = None,
+    leader: _quorate.Guard | None = None,
     serving: _quorate.Serving | None = None,
 ) -> _quorate.Operation[_quorate.Registration]:
     """The operation of ``Client.register`` and ``Leadership.register``."""
@@ -182,7 +166,7 @@ def not_given_up(failure: QuorateError, error: BaseException | None) -> None:
     program has to know."""
     match failure:
         case ForkedClientError() | ClosedError():
-            # It is the parent's; or closing the client has released it, as its owner asked.
+            # It is the parent's; or the process is exiting, which has released it.
             pass
         case UnavailableError() | QuorateTimeoutError():
             logger.warning("%s; releasing it in the background", failure)

@@ -9,7 +9,7 @@ from quorate import _loop, _quorate
 from quorate._async_handles import AsyncWork, check_in_task
 from quorate._jobs import await_job, call_job
 from quorate._limits import HoldLimits, start_limits
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
 from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration
 
@@ -75,7 +75,7 @@ class Once(_BaseOnce):
         """The right to run the job, or ``None`` if it is done. Waits while another replica runs it. Raises
         ``QuorateTimeoutError``. ``keep=False``: end it when its last reference goes."""
         guard = self._once.acquire(start_limits(self._limits, check_on_thread)).wait()
-        return None if guard is None else hand_over(Run(guard), self._core, call_site(), keep)
+        return None if guard is None else hand_over(Run(guard), self._core, keep)
 
     def run(self, job: Callable[[Run], object]) -> bool:
         """Calls ``job(run)`` in the run's ``with`` block, and returns ``True``; or ``False`` if the job is done.
@@ -95,7 +95,7 @@ class AsyncOnce(_BaseOnce):
     async def acquire(self, *, cancel_on_loss: bool = True, keep: bool = True) -> AsyncRun | None:
         """See ``Once.acquire``. ``cancel_on_loss``: cancel the task of the run's block when the run is lost."""
         guard = await _loop.run(self._once.acquire(start_limits(self._limits, check_in_task)))
-        return None if guard is None else hand_over(AsyncRun(guard, cancel_on_loss), self._core, call_site(), keep)
+        return None if guard is None else hand_over(AsyncRun(guard, cancel_on_loss), self._core, keep)
 
     async def run(self, job: Callable[[AsyncRun], object], *, cancel_on_loss: bool = True) -> bool:
         """See ``Once.run``. The result of ``job`` is awaited if it is awaitable."""

@@ -6,7 +6,7 @@ from __future__ import annotations
 import sys
 import warnings
 from contextlib import suppress
-from typing import Any, ClassVar, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, ClassVar, Generic, Protocol, TypeVar
 
 from quorate import _quorate
 from quorate._errors import FailedPreconditionError, ForkedClientError
@@ -15,29 +15,6 @@ from quorate._errors import FailedPreconditionError, ForkedClientError
 class DroppedHandleWarning(RuntimeWarning):
     """Something held, such as a lock, claim, lease or registration, was released because the program
     passed ``keep=False`` and lost its last reference to the handle."""
-
-
-class CallSite(NamedTuple):
-    """The program's line that created a handle."""
-
-    filename: str
-    line: int
-    module: str
-
-
-def call_site() -> CallSite:
-    """The innermost frame outside this package and the standard library's wrappers."""
-    frame = sys._getframe(1)
-    while True:
-        module = str(frame.f_globals.get("__name__"))
-        if module.partition(".")[0] not in _WRAPPERS or frame.f_back is None:
-            return CallSite(frame.f_code.co_filename, frame.f_lineno, module)
-        frame = frame.f_back
-
-
-_WRAPPERS = frozenset({"quorate", "asyncio", "contextlib"})
-#: The warnings already shown, by file: one entry for each line that caused one.
-_shown: dict[str, dict[Any, Any]] = {}
 
 
 class _Native(Protocol):
@@ -50,29 +27,20 @@ class Handle:
     #: What the garbage collection did, for the warning.
     _consequence: ClassVar[str]
     _native: _Native
-    _site: CallSite | None = None
+    _warns = False
 
-    def _add_worker(self) -> None:
-        """A guard records here that the caller works under it."""
-
-    def _hand_over(self, core: _quorate.Core, keep: bool) -> None:
+    def _keep(self) -> None:
         """A guard's part of ``hand_over``."""
 
     # The default argument survives interpreter shutdown, which clears the module's globals.
     def __del__(self, is_finalizing: Any = sys.is_finalizing) -> None:
-        site = self._site
-        if site is None or is_finalizing() or not self._native.is_active():
-            return
-        warnings.warn_explicit(
-            f"{self._consequence} because the handle created here was garbage-collected; "
-            "use a 'with' block, keep the handle in a variable until you release it, "
-            "or remove keep=False",
-            DroppedHandleWarning,
-            site.filename,
-            site.line,
-            site.module,
-            _shown.setdefault(site.filename, {}),
-        )
+        if self._warns and not is_finalizing() and self._native.is_active():
+            warnings.warn(
+                f"{self._consequence} because its handle was garbage-collected; "
+                "use a 'with' block, keep the handle in a variable until you release it, or remove keep=False",
+                DroppedHandleWarning,
+                stacklevel=2,
+            )
 
 
 H = TypeVar("H", bound=Handle)
@@ -99,13 +67,12 @@ class _Kept:
 _kept = _Kept()
 
 
-def hand_over(handle: H, core: _quorate.Core, site: CallSite, keep: bool) -> H:
-    """Prepares a new handle for the program that asked for it at ``site``."""
-    handle._hand_over(core, keep)
+def hand_over(handle: H, core: _quorate.Core, keep: bool) -> H:
+    """Prepares a new handle for the program."""
+    handle._warns = not keep
     if keep:
+        handle._keep()
         _kept.add(handle, core)
-    else:
-        handle._site = site
     return handle
 
 

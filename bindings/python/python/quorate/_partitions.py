@@ -20,10 +20,8 @@ Group = TypeVar("Group", bound="_BasePartitions")
 
 
 class _Owned(Fenced):
-    _consequence = "the partition was released to other workers"
     # The next owner repeats nothing, so it can wait for work that has outlived the function.
     _completes = False
-    _guard: _quorate.Guard
     _tenure: _quorate.Tenure
 
     @property
@@ -45,7 +43,6 @@ class _Owned(Fenced):
     def stopping(self) -> bool:
         """Whether the function should return: a handover is requested, the run is stopped, or the guard is lost.
         Unless it is lost, ``save`` and fenced writes still work."""
-        self._add_worker()
         return self._tenure.is_stopping()
 
 
@@ -59,12 +56,10 @@ class Partition(_Owned, Work):
     def save(self, value: str | bytes) -> None:
         """Writes the checkpoint, of at most 16 KiB, if this worker still owns the partition. Otherwise it raises
         ``LockLostError``."""
-        self._add_worker()
         self._tenure.save(value).wait()
 
     def wait_stopping(self, timeout: Duration | None = None) -> bool:
         """Waits until ``stopping`` is true; ``False`` when the seconds are up."""
-        self._add_worker()
         return self._tenure.wait_stopping(timeout).wait()
 
 
@@ -79,12 +74,10 @@ class AsyncPartition(_Owned, AsyncWork):
 
     async def save(self, value: str | bytes) -> None:
         """See ``Partition.save``."""
-        self._add_worker()
         await _loop.run(self._tenure.save(value))
 
     async def wait_stopping(self, timeout: Duration | None = None) -> bool:
         """See ``Partition.wait_stopping``."""
-        self._add_worker()
         return await _loop.run(self._tenure.wait_stopping(timeout))
 
 
@@ -143,7 +136,7 @@ class Partitions(_BasePartitions):
         ``ClosedError``. Raises ``ConflictError`` if the group has another count.
         """
         runner = self._group.runner(start_limits(self._limits, check_on_thread), self._instance)
-        Threads(self._core, runner, Partition, job).run()
+        Threads(runner, Partition, job).run()
 
     def add(self, *names: str | Iterable[str]) -> None:
         """Adds partitions to a group without a count, all or none. Names that it has already are ignored."""
@@ -161,7 +154,7 @@ class AsyncPartitions(_BasePartitions):
         """See ``Partitions.run`` and ``AsyncQueue.run``. Each job is a task, which a handover does not cancel."""
         runner = self._group.runner(start_limits(self._limits, check_in_task), self._instance)
         with stopped_before_uvicorn(runner) if self._instance else nullcontext():
-            await Tasks(self._core, runner, partial(AsyncPartition, cancel_on_loss=cancel_on_loss), job).run()
+            await Tasks(runner, partial(AsyncPartition, cancel_on_loss=cancel_on_loss), job).run()
 
     async def add(self, *names: str | Iterable[str]) -> None:
         """See ``Partitions.add``."""

@@ -12,7 +12,7 @@ from quorate._errors import ForkedClientError
 from quorate._handles import Fenced
 from quorate._jobs import summary
 from quorate._limits import HoldLimits, start_limits
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
 from quorate._runner import Tasks, Threads
 from quorate._sync_handles import Work, check_on_thread
 from quorate._values import Duration, QueueItem, QueueStatus
@@ -48,9 +48,9 @@ class _Claimed(Fenced):
 
     def _prepare_release(self, delay: Duration | None, error: BaseException | str | None) -> None:
         if delay is not None:
-            self._fence.set_delay(delay)
+            self._guard.set_delay(delay)
         if error is not None:
-            self._fence.set_error(summary(error))
+            self._guard.set_error(summary(error))
 
     def _releases_later(self, error: BaseException | None) -> bool:
         # Every block ends here, also one whose release is put off.
@@ -139,22 +139,22 @@ class Queue(_BaseQueue):
         job: Callable[[Claim], object],
         *,
         concurrency: int = 1,
-        retry_delay: Duration = 1.0,
-        max_retry_delay: Duration = 300.0,
+        retry_delay: Duration | None = None,
+        max_retry_delay: Duration | None = None,
     ) -> None:
-        """Calls ``job(claim)`` for each item, through any outage. Returning acknowledges the item. An exception is
-        logged and stored with the item, which is delivered again after a delay.
+        """Calls ``job(claim)`` for each item, through any outage. Returning acknowledges the item, and so does
+        ``sys.exit(0)``. Any other exception is logged and stored with the item, which is delivered again after a delay.
 
-        ``concurrency``: items at once, on as many threads. The calling thread is one of them.
-        ``retry_delay``: seconds after the first failure, less a random part of up to half. It doubles with each
-        delivery, up to ``max_retry_delay``.
+        ``concurrency``: items at once, on as many threads. With 1 and no longest hold, that is the calling thread.
+        ``retry_delay``: seconds after the first failure, less a random part of up to half; 1 by default. It doubles
+        with each delivery, up to ``max_retry_delay``, which is 300 by default.
 
         After ``stop()``, this finishes the items in hand and returns. On the main thread it does the same at SIGTERM
         or Ctrl-C, unless the program handles that signal; a second signal ends the process. Raises ``ClosedError``
         once the client is closed.
         """
         limits = start_limits(self._limits, check_on_thread)
-        Threads(self._core, self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
+        Threads(self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
 
     def claim(self, *, timeout: Duration | None = None, keep: bool = True) -> Claim:
         """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
@@ -163,7 +163,7 @@ class Queue(_BaseQueue):
         ``keep=False``: end it when its last reference goes.
         """
         claim = Claim(*self._queue.claim(timeout, start_limits(self._limits, check_on_thread)).wait().deliver())
-        return hand_over(claim, self._core, call_site(), keep)
+        return hand_over(claim, self._core, keep)
 
     def release(self) -> None:
         """Opens a conditional queue, whatever its conditions. Fails if the queue has none."""
@@ -210,8 +210,8 @@ class AsyncQueue(_BaseQueue):
         job: Callable[[AsyncClaim], object],
         *,
         concurrency: int = 1,
-        retry_delay: Duration = 1.0,
-        max_retry_delay: Duration = 300.0,
+        retry_delay: Duration | None = None,
+        max_retry_delay: Duration | None = None,
         cancel_on_loss: bool = True,
     ) -> None:
         """See ``Queue.run``. Jobs run as tasks, and their results are awaited. Cancelling this cancels them. If the
@@ -221,19 +221,18 @@ class AsyncQueue(_BaseQueue):
         """
         limits = start_limits(self._limits, check_in_task)
         runner = self._queue.runner(concurrency, retry_delay, max_retry_delay, limits)
-        await Tasks(self._core, runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
+        await Tasks(runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
 
     def claim(
         self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = True
     ) -> Entering[AsyncClaim]:
         """See ``Queue.claim``. Await it, or enter it with ``async with``. ``cancel_on_loss``: cancel the block's task
         when the claim is lost."""
-        site = call_site()
 
         async def make() -> AsyncClaim:
             pending = await _loop.run(self._queue.claim(timeout, start_limits(self._limits, check_in_task)))
             claim = AsyncClaim(*pending.deliver(), cancel_on_loss)
-            return hand_over(claim, self._core, site, keep)
+            return hand_over(claim, self._core, keep)
 
         return Entering(make)
 

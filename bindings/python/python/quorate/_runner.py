@@ -1,54 +1,55 @@
-"""The loop behind the ``run`` of a queue, a schedule and a group of partitions; see the core's runner.
-
-Its lanes are threads or tasks. An open-ended runner has one lane, which starts a thread or task for each turn.
-"""
+"""The lanes of every ``run``, as threads or tasks. The core's runner starts them, and decides what a job's end does."""
 
 from __future__ import annotations
 
 import contextvars
 import inspect
-import signal
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, Generic, NoReturn, TypeVar
 
-from quorate import _exit, _loop, _quorate
-from quorate._async_handles import AsyncWork
+from quorate import _loop, _quorate, _stopping
+from quorate._async_handles import AsyncFenced
 from quorate._deferred import asyncio
-from quorate._errors import ForkedClientError, QuorateError
+from quorate._errors import CancelledError, ForkedClientError, QuorateError
 from quorate._handles import Fenced
 from quorate._jobs import await_job, call_job, code_behind, printable, summary
-from quorate._ownership import call_site, hand_over
-from quorate._stopping import stopped_by_signals
-from quorate._sync_handles import Work
+from quorate._scope import POLL_INTERVAL, after
 
 Guard = TypeVar("Guard", bound=Fenced)
+AsyncGuard = TypeVar("AsyncGuard", bound=AsyncFenced)
+Completion = Callable[[], "_quorate.Operation[_quorate.PendingTurn | None]"]
 #: Seconds for which an event loop may outlive the ``run`` that a signal has stopped.
 _LINGER = 1.0
+_NO_FAILURE = 0, "", ""
 
 
-class _Reported(Exception):
-    """Ends the block of a job whose error is logged."""
+def _described(error: BaseException) -> tuple[int, str, str]:
+    return code_behind(error), summary(error), printable("".join(traceback.format_exception(error)))
 
 
 class _Lanes(Generic[Guard]):
     def __init__(
-        self,
-        core: _quorate.Core,
-        runner: _quorate.Runner,
-        make: Callable[[_quorate.Guard, Any], Guard],
-        job: Callable[[Guard], object],
+        self, runner: _quorate.Runner, make: Callable[[_quorate.Guard, Any], Guard], job: Callable[[Guard], object]
     ) -> None:
-        self._core, self._runner, self._make, self._job = core, runner, make, job
+        self._runner, self._make, self._job = runner, make, job
         if not callable(job):
             self._reject("the job must be a function; pass it without calling it")
-        self._site = call_site()
-        #: Whatever has ended a lane, other than a stop.
+        #: The exceptions that have cut ``run`` short.
         self._errors: list[BaseException] = []
+        self._last: tuple[object, BaseException | None] = None, None
+
+    def result(self) -> object:
+        """Returns or raises as the leader's job did that has concluded the loop."""
+        result, error = self._last
+        if error is not None:
+            raise error
+        return result
 
     def _reject(self, problem: str) -> NoReturn:
         # A traceback keeps the runner alive, and a group's runner would go on taking partitions.
@@ -56,7 +57,7 @@ class _Lanes(Generic[Guard]):
         raise TypeError(problem)
 
     @contextmanager
-    def _lane(self) -> Iterator[None]:
+    def _stopping_at_error(self) -> Iterator[None]:
         try:
             yield
         except BaseException as error:
@@ -64,142 +65,121 @@ class _Lanes(Generic[Guard]):
             with suppress(ForkedClientError):
                 self._runner.stop()
 
-    @contextmanager
-    def _turn(self, turn: _quorate.PendingTurn) -> Iterator[Guard]:
-        guard = hand_over(self._make(*turn.deliver()), self._core, self._site, False)
+    def _end(
+        self, guard: Guard, result: object, error: BaseException | None, is_cut_short: bool
+    ) -> tuple[Callable[[], bool], Completion]:
+        """Returns whether work still outlives the job, and the call that completes the job afterwards."""
         try:
-            yield guard
-        except _Reported:
-            pass
-        except QuorateError as error:
-            self._runner.unconfirmed(guard._fence, str(error))
+            if not guard.is_lost:
+                self._last = result, error
+        except ForkedClientError as forked:
+            raise error or forked from None
+        if is_cut_short and error is not None:
+            self._errors.append(error)
+            self._runner.stop()
+            outcome = "cancelled", _NO_FAILURE
+        elif error is None or (isinstance(error, SystemExit) and error.code in (None, 0)):
+            error, outcome = None, ("returned", _NO_FAILURE)
+        else:
+            outcome = "failed", _described(error)
+        complete = partial(guard._guard.complete, *outcome)
+        if is_busy := guard._leftover(error):
+            guard._guard.interrupt()
+            if is_cut_short:
+                after(is_busy, complete)
+                raise self._errors[0]
+        return is_busy or bool, complete
 
-    def _failed(self, guard: Guard, error: BaseException) -> _quorate.Operation[None]:
-        message = printable("".join(traceback.format_exception(error)).rstrip())
-        return self._runner.failed(guard._fence, code_behind(error), message, summary(error))
 
-    def _raise(self) -> None:
-        if self._errors:
-            raise self._errors[0]
-
-
-W = TypeVar("W", bound=Work)
-A = TypeVar("A", bound=AsyncWork)
-
-
-class Threads(_Lanes[W]):
-    def run(self) -> None:
-        """The calling thread is one of the lanes."""
+class Threads(_Lanes[Guard]):
+    def run(self, after_signal: Callable[[int], object] | None = None) -> None:
         if inspect.iscoroutinefunction(self._job):
             self._reject("an async job requires an AsyncClient")
-        #: The other threads, until they end.
-        self._threads: set[threading.Thread] = set()
-        with stopped_by_signals(self._runner):
-            with self._lane():
-                for _ in range(1, self._runner.lanes()):
-                    self._start(self._work)
-                self._work()
-            for thread in self._threads.copy():
-                thread.join()
-        self._raise()
+        is_serial = self._runner.is_serial()
+        with _stopping.stopped_by_signals(self._runner, after_signal, blocks=is_serial), self._stopping_at_error():
+            while not self._errors and (turn := self._runner.next().wait()):
+                (self._work if is_serial else self._start)(turn)
+        if self._errors:
+            if not is_serial:
+                # The other threads finish their jobs first.
+                with suppress(QuorateError):
+                    self._runner.next().wait()
+            raise self._errors[0]
 
-    def _start(self, work: Callable[[], None]) -> None:
-        def run() -> None:
-            with self._lane():
-                work()
-            self._threads.discard(thread)
-
-        thread = threading.Thread(None, contextvars.copy_context().run, "quorate-run", (run,), daemon=True)
-        self._threads.add(thread)
+    def _start(self, turn: _quorate.PendingTurn) -> None:
+        lane = self._stopping_at_error()(self._work)
         try:
-            thread.start()
-        finally:
-            if not thread.is_alive():
-                self._threads.discard(thread)
+            threading.Thread(None, contextvars.copy_context().run, "quorate-run", (lane, turn), daemon=True).start()
+        except RuntimeError as error:
+            turn.deliver()[0].complete("not_started", _described(error)).wait()
 
-    def _work(self) -> None:
-        while turn := self._runner.next().wait():
-            if not self._runner.is_open_ended():
-                self._call(self._job, turn)
-                continue
+    def _work(self, turn: _quorate.PendingTurn | None) -> None:
+        while turn:
+            guard = self._make(*turn.deliver())
+            result, error = None, None
             try:
-                self._start(partial(self._call, self._job, turn))
-            except RuntimeError as error:
-                # The process has reached its limit of threads. Only this turn fails.
-                self._call(partial(_fail, error), turn)
-
-    def _call(self, job: Callable[[W], object], turn: _quorate.PendingTurn) -> None:
-        with self._turn(turn) as guard, guard:
-            try:
-                call_job(job, guard)
-            except Exception as error:
-                self._failed(guard, error).wait()
-                raise _Reported from None
+                _stopping.follow_handlers()
+                guard._begin_block(is_async=False)
+                result = call_job(self._job, guard)
+            except BaseException as raised:
+                error = raised
+            is_busy, complete = self._end(guard, result, error, _stopping.is_interruption(error))
+            while is_busy():
+                time.sleep(POLL_INTERVAL)
+            turn = complete().wait()
 
 
-def _fail(error: Exception, _: object) -> NoReturn:
-    raise error
-
-
-class Tasks(_Lanes[A]):
+class Tasks(_Lanes[AsyncGuard]):
     async def run(self) -> None:
-        lane = self._dispatch if self._runner.is_open_ended() else self._work
-        with stopped_by_signals(self._runner, _pass_on):
-            try:
-                # A cancellation reaches every lane, and this waits for them all.
-                await asyncio.gather(*(lane() for _ in range(self._runner.lanes())), return_exceptions=True)
-            finally:
-                self._runner.stop()
-        self._raise()
-
-    async def _work(self) -> None:
-        with self._lane():
-            while turn := await _loop.run(self._runner.next()):
-                await self._call(turn)
-
-    async def _dispatch(self) -> None:
-        tasks: set[asyncio.Task[None]] = set()
-
-        async def call(turn: _quorate.PendingTurn) -> None:
-            with self._lane():
-                await self._call(turn)
-
-        with self._lane():
+        lanes: set[asyncio.Task[None]] = set()
+        with _stopping.stopped_by_signals(self._runner, _pass_on) as signals, self._stopping_at_error():
             try:
                 while turn := await _loop.run(self._runner.next()):
-                    tasks.add(task := asyncio.create_task(call(turn)))
-                    task.add_done_callback(tasks.discard)
+                    lanes.add(lane := asyncio.create_task(self._work(turn)))
+                    lane.add_done_callback(lanes.discard)
             except asyncio.CancelledError:
-                for task in tasks:
-                    task.cancel()
+                self._runner.stop()
+                for lane in lanes:
+                    lane.cancel()
+                await asyncio.gather(*lanes, return_exceptions=True)
                 raise
-        await asyncio.gather(*tasks, return_exceptions=True)
+        if self._errors:
+            if signals and isinstance(self._errors[0], CancelledError):
+                # A leader has no result, and its error would cancel the loops beside it. The signal ends the process.
+                await asyncio.Event().wait()
+            raise self._errors[0]
 
-    async def _call(self, turn: _quorate.PendingTurn) -> None:
-        with self._turn(turn) as guard:
-            async with guard:
+    async def _work(self, turn: _quorate.PendingTurn | None) -> None:
+        with self._stopping_at_error():
+            while turn:
+                guard = await self._make(*turn.deliver()).__aenter__()
+                result, error = None, None
                 try:
-                    await await_job(self._job, guard)
-                except (Exception, asyncio.CancelledError) as error:
-                    if isinstance(error, asyncio.CancelledError) and _is_cancelling():
-                        raise
-                    await _loop.run(self._failed(guard, error))
-                    raise _Reported from None
+                    _stopping.follow_handlers()
+                    result = await await_job(self._job, guard)
+                except BaseException as raised:
+                    error = raised
+                if await guard._was_cancelled_by_loss(error) and isinstance(error, asyncio.CancelledError):
+                    error = guard._lost_error()
+                is_cut_short = _stopping.is_interruption(error) or _is_cancellation(error)
+                is_busy, complete = self._end(guard, result, error, is_cut_short)
+                try:
+                    while is_busy():
+                        await asyncio.sleep(POLL_INTERVAL)
+                except asyncio.CancelledError:
+                    after(is_busy, complete)
+                    raise
+                turn = await _loop.run(complete())
 
 
-def _is_cancelling() -> bool:
+def _is_cancellation(error: BaseException | None) -> bool:
     """False if the job has only awaited something that was cancelled. Python 3.10 cannot tell."""
-    if sys.version_info >= (3, 11) and (task := asyncio.current_task()):
-        return task.cancelling() > 0
-    return True
+    if sys.version_info >= (3, 11) and (task := asyncio.current_task()) and not task.cancelling():
+        return False
+    return isinstance(error, asyncio.CancelledError)
 
 
 def _pass_on(number: int) -> None:
     """A program that has other tasks beside ``run`` must still end at the signal."""
-
-    def send() -> None:
-        _exit.before_signal(number, ends_init=True)
-        signal.raise_signal(number)
-
     with suppress(RuntimeError):
-        asyncio.get_running_loop().call_later(_LINGER, send)
+        asyncio.get_running_loop().call_later(_LINGER, _stopping.send_signal, number)

@@ -16,7 +16,6 @@ from quorate._values import Duration
 
 
 class _Scheduled:
-    _consequence = "the run was released to other replicas"
     _guard: _quorate.Guard
     _time: float
 
@@ -62,12 +61,11 @@ class _BaseSchedule:
         name: str,
         when: Duration,
         zone: str | tzinfo,
-        grace: Duration,
+        grace: Duration | None,
         overlap: bool,
-        ttl: Duration,
+        ttl: Duration | None,
         limits: HoldLimits | None,
     ) -> None:
-        self._core = core
         self._limits = limits
         self._schedule = _quorate.Schedule(core, name, when, _zone_name(zone), grace, overlap, ttl)
         self.name = name
@@ -88,7 +86,7 @@ class Schedule(_BaseSchedule):
         starts again. This ends as ``Queue.run`` does: after ``stop()``, SIGTERM or Ctrl-C, or with ``ClosedError``.
         """
         runner = self._schedule.runner(start_limits(self._limits, check_on_thread))
-        Threads(self._core, runner, ScheduledRun, job).run()
+        Threads(runner, ScheduledRun, job).run()
 
 
 class AsyncSchedule(_BaseSchedule):
@@ -97,4 +95,4 @@ class AsyncSchedule(_BaseSchedule):
     async def run(self, job: Callable[[AsyncScheduledRun], object], *, cancel_on_loss: bool = True) -> None:
         """See ``Schedule.run`` and ``AsyncQueue.run``."""
         runner = self._schedule.runner(start_limits(self._limits, check_in_task))
-        await Tasks(self._core, runner, partial(AsyncScheduledRun, cancel_on_loss=cancel_on_loss), job).run()
+        await Tasks(runner, partial(AsyncScheduledRun, cancel_on_loss=cancel_on_loss), job).run()

@@ -20,10 +20,10 @@ from typing import Any, TypeAlias
 
 from quorate import _exit, _quorate
 from quorate._deferred import asyncio, futures, subprocess
-from quorate._errors import ForkedClientError
+from quorate._errors import ForkedClientError, QuorateError
 
 #: Seconds.
-_POLL_INTERVAL, _MAX_GRACE = 0.02, 60
+POLL_INTERVAL, _MAX_GRACE = 0.02, 60
 #: A call in an executor, or a process id.
 _Work: TypeAlias = "futures.Future[Any] | int"
 #: The blocks around the running code, also those in which its task was created.
@@ -35,9 +35,9 @@ _parents: weakref.WeakKeyDictionary[Scope, None] = weakref.WeakKeyDictionary()
 class Scope:
     """The unfinished work of one block."""
 
-    def __init__(self, fence: _quorate.Fence, is_held: Callable[[], bool], *, is_async: bool) -> None:
-        self.is_open, self.fence, self.is_held = True, fence, is_held
-        self._grace = min(fence.set_scoped(), _MAX_GRACE)
+    def __init__(self, guard: _quorate.Guard, *, is_async: bool) -> None:
+        self.is_open, self.guard, self.is_held = True, guard, guard.is_active
+        self._grace = min(guard.set_scoped(), _MAX_GRACE)
         #: Whether the wait for it was cancelled.
         self.work: dict[_Work, bool] = {}
         #: The latest cancelled wait for each process. It is a mere timeout unless it follows a loss or ends the block.
@@ -67,13 +67,15 @@ class Scope:
         )
 
 
-def after(is_busy: Callable[[], bool], action: Callable[[], object]) -> None:
-    """Calls ``action`` on a thread, since the block's event loop may be gone by then."""
+def after(is_busy: Callable[[], bool], release: Callable[[], _quorate.Operation[Any]]) -> None:
+    """Releases a guard on a thread, since the block's event loop may be gone by then."""
 
     def wait() -> None:
         while is_busy():
-            time.sleep(_POLL_INTERVAL)
-        action()
+            time.sleep(POLL_INTERVAL)
+        # A release that fails goes on in the background.
+        with suppress(QuorateError):
+            release().wait()
 
     # No thread starts during an exit, which releases the guard by itself.
     with suppress(RuntimeError):
@@ -119,7 +121,7 @@ def _spare_children() -> None:
     for scope in filter(None, (reference() for reference in _parents.keyrefs())):
         if any(isinstance(work, int) and _runs(work) for work in scope.work.copy()):
             with suppress(ForkedClientError):
-                scope.fence.set_remote()
+                scope.guard.set_remote()
 
 
 def _cancelled(future: futures.Future[Any]) -> None:

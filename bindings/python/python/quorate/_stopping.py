@@ -1,25 +1,30 @@
-"""SIGTERM and Ctrl-C stop every ``run`` of a queue, schedule or group, unless the program handles the signal itself."""
+"""SIGTERM and Ctrl-C stop every ``run``, unless the program handles the signal itself."""
 
 from __future__ import annotations
 
 import os
 import signal
+import socket
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import wraps
 from typing import Any
 
-from quorate import _exit, _quorate
+from quorate import _exit, _green, _quorate
 
 #: Seconds for which uvicorn keeps its port after a registered worker's stop. Callers learn the next owners meanwhile.
 _NOTICE = 1.0
 #: The runners of this process, and whether each is on the main thread. Only that thread can set handlers.
 _runners: dict[_quorate.Runner, bool] = {}
-#: The earlier handlers, by signal.
-_replaced: dict[int, Any] = {}
+#: By signal: our handler, and the earlier one.
+_replaced: dict[int, tuple[Any, Any]] = {}
 #: The signal that is stopping the runners.
 _received: list[int] = []
+#: The latest exception of one of the program's handlers.
+_raised: list[BaseException] = []
+#: The socket to which Python writes the number of each signal.
+_wakeup: list[socket.socket] = []
 
 
 def _is_unhandled(number: int) -> bool:
@@ -35,21 +40,67 @@ def _handle(number: int, _: object) -> None:
         _exit.before_signal(number, ends_init=True)
     _received.append(number)
     _quorate.note_exit_code(128 + number)
+    _stop_all()
+
+
+def _stop_all() -> None:
     for runner in _runners.copy():
         runner.stop()
 
 
+def send_signal(number: int) -> None:
+    _exit.before_signal(number, ends_init=True)
+    signal.raise_signal(number)
+
+
+def _is_main_thread() -> bool:
+    return threading.current_thread() is threading.main_thread()
+
+
+def _replace(number: int, handler: Any) -> None:
+    # An embedded interpreter may allow no handlers.
+    with suppress(ValueError):
+        _replaced[number] = handler, signal.signal(number, handler)
+
+
+def follow_handlers() -> None:
+    """A handler borrows the main thread from its job. Its ``sys.exit(0)`` must not pass for that job's success."""
+    for number in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM, signal.SIGQUIT) if _is_main_thread() else ():
+        if callable(handler := signal.getsignal(number)) and handler is not _replaced.get(number, [None])[0]:
+            _replace(number, _followed(handler))
+
+
+def _followed(handler: Callable[..., object]) -> Callable[..., object]:
+    @wraps(handler)
+    def handle(*arguments: object) -> None:
+        try:
+            handler(*arguments)
+        except BaseException as error:
+            _raised[:] = [error]
+            raise
+
+    return handle
+
+
+def is_interruption(error: BaseException | None) -> bool:
+    """Whether an exception was thrown into a job, by a signal handler or by the end of its greenlet."""
+    return error is not None and (error in _raised or type(error).__name__ in ("GreenletExit", "GeneratorExit"))
+
+
 def _restore() -> None:
-    for number, handler in _replaced.items():
-        if signal.getsignal(number) is _handle:
-            signal.signal(number, handler)
-    _replaced.clear()
-    _received.clear()
+    for number, (ours, earlier) in _replaced.items():
+        if signal.getsignal(number) is ours:
+            signal.signal(number, earlier)
+    for state in (_replaced, _received, _raised):
+        state.clear()
 
 
 def _forget() -> None:
     _runners.clear()
     _restore()
+    if _wakeup:
+        _wakeup.clear()
+        signal.set_wakeup_fd(-1)
 
 
 # A job's child process must end at a signal as usual.
@@ -57,20 +108,52 @@ os.register_at_fork(after_in_child=_forget)
 
 
 @contextmanager
-def stopped_by_signals(runner: _quorate.Runner, afterwards: Callable[[int], object] | None = None) -> Iterator[None]:
-    """``afterwards`` gets the signal, if one has arrived, once the earlier handlers are back."""
-    is_main = _runners[runner] = threading.current_thread() is threading.main_thread()
+def _stopped_by_wakeup() -> Iterator[None]:
+    """Python runs no handler while the main thread's job is in C code. A thread stops the runners meanwhile."""
+
+    def read() -> None:
+        while numbers := reader.recv(64):
+            if any(signal.getsignal(number) is _handle for number in numbers):
+                _stop_all()
+
+    reader, writer = socket.socketpair()
+    reader.setblocking(True)
+    writer.setblocking(False)
+    with reader, writer:
+        (thread := threading.Thread(target=read, name="quorate-signals", daemon=True)).start()
+        if (earlier := signal.set_wakeup_fd(writer.fileno())) != -1:
+            signal.set_wakeup_fd(earlier)
+        _wakeup.extend([writer] if earlier == -1 else [])
+        try:
+            yield
+        finally:
+            if writer in _wakeup:
+                _wakeup.clear()
+                signal.set_wakeup_fd(-1)
+            # In a forked child, the thread and the socket are the parent's.
+            if thread.is_alive():
+                writer.shutdown(socket.SHUT_WR)
+                thread.join()
+
+
+@contextmanager
+def stopped_by_signals(
+    runner: _quorate.Runner, afterwards: Callable[[int], object] | None, *, blocks: bool = False
+) -> Iterator[list[int]]:
+    """If a signal arrives, it is in the result at the end, and ``afterwards`` gets it once the earlier handlers are
+    back. ``blocks``: jobs run on the calling thread."""
+    is_main = _runners[runner] = _is_main_thread()
+    received: list[int] = []
     try:
         for number in filter(_is_unhandled, (signal.SIGINT, signal.SIGTERM) if is_main else ()):
-            # An embedded interpreter may allow no handlers.
-            with suppress(ValueError):
-                _replaced[number] = signal.signal(number, _handle)
+            _replace(number, _handle)
         if _received:
             runner.stop()
-        yield
+        with _stopped_by_wakeup() if blocks and is_main and _replaced and not _green.current_hub() else nullcontext():
+            yield received
     finally:
+        received += _received if is_main else []
         if _runners.pop(runner, False) and not any(_runners.copy().values()):
-            received = _received.copy()
             _restore()
             if received and afterwards:
                 afterwards(received[0])

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, tzinfo
 from functools import partial
 
-from quorate import _closing, _quorate
+from quorate import _quorate
 from quorate._barrier import Barrier, DoubleBarrier
 from quorate._base import BaseClient, SortBy, decided
 from quorate._config import Config, Updater, Validator
@@ -14,7 +14,7 @@ from quorate._election import Election
 from quorate._handles import registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._once import Once, Run
-from quorate._ownership import call_site, hand_over
+from quorate._ownership import hand_over
 from quorate._partitions import Partitions
 from quorate._queue import Queue
 from quorate._schedule import Schedule
@@ -48,10 +48,10 @@ class Client(BaseClient):
         """Ends everything this client does for the program: instances are deregistered, and
         iterators end. Afterwards every call raises ``ClosedError``.
 
-        Every guard signals its loss. Those of the calling thread are released, except in a signal
-        handler. Any other passes on when its block ends; without a block, at the latest after its TTL.
+        Every guard signals its loss. It passes on when its block ends or the program releases it; without
+        a block, at the latest after its TTL.
         """
-        _closing.close(self._core).wait()
+        self._close().wait()
 
     def __enter__(self) -> Client:
         return self
@@ -88,11 +88,10 @@ class Client(BaseClient):
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
         ``keep=False``: end it when its last reference goes.
         """
-        site = call_site()
         operation = registering(
             self._core, service, address, id, weight, zone, version, metadata, status, ttl
         )
-        return hand_over(Registration(operation.wait(), site), self._core, site, keep)
+        return hand_over(Registration(operation.wait()), self._core, keep)
 
     def discover(self, service: str, *, timeout: Duration | None = None) -> ServiceView:
         """The instances of a service, from memory if it is followed already.
@@ -170,7 +169,7 @@ class Client(BaseClient):
         ``ConflictError``. ``keep=False``: end it when its last reference goes. ``shared``: a read lock, which other shared holders do not block."""
         started = start_limits(limits, check_on_thread)
         guard = LockGuard(self._core.try_lock(name, ttl, shared, started).wait())
-        return hand_over(guard, self._core, call_site(), keep)
+        return hand_over(guard, self._core, keep)
 
     def semaphore(
         self,
@@ -195,7 +194,7 @@ class Client(BaseClient):
     def lease(self, ttl: Duration, *, keep: bool = True) -> Lease:
         """Takes a lease of so many seconds, and renews it. ``keep=False``: end it when its last reference goes."""
         lease = Lease(self._core, self._core.lease(ttl).wait())
-        return hand_over(lease, self._core, call_site(), keep)
+        return hand_over(lease, self._core, keep)
 
     def lease_time_to_live(self, lease: HasId | int) -> LeaseInfo | None:
         """What is left of a lease, also of another program's; ``None`` if there is none."""
@@ -247,9 +246,9 @@ class Client(BaseClient):
         when: Duration,
         zone: str | tzinfo = "UTC",
         *,
-        grace: Duration = 300.0,
+        grace: Duration | None = None,
         overlap: bool = False,
-        ttl: Duration = 10.0,
+        ttl: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> Schedule:
         """A job whose scheduled times each run on one of all replicas: ``schedule(...).run(job)``.
@@ -258,9 +257,9 @@ class Client(BaseClient):
         as ``"15m"``, seconds or a ``timedelta``, which counts from 1970 on the zone's clock.
         ``zone``: a name such as ``"Europe/London"``, or a ``ZoneInfo``.
         ``grace``: of the times that no replica could run, the latest still runs if it is no older
-        than so many seconds. 0 skips them all.
+        than so many seconds; 300 by default. 0 skips them all.
         ``overlap``: start a run while earlier ones go on. Otherwise such a time counts as missed.
-        ``ttl``: seconds after which another replica takes over from one that died.
+        ``ttl``: seconds after which another replica takes over from one that died; 60 by default.
         """
         return Schedule(self._core, name, when, zone, grace, overlap, ttl, limits)
 
@@ -273,7 +272,7 @@ class Client(BaseClient):
         weight: int | str = 100,
         worker: str | None = None,
         grace: Duration | None = None,
-        handover_timeout: Duration = 30.0,
+        handover_timeout: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> Partitions:
         """Work that is divided among the live workers, each part with one owner: ``partitions(...).run(job)``.

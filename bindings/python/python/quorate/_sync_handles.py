@@ -15,7 +15,7 @@ from quorate._errors import ForkedClientError, QuorateError
 from quorate._handles import Fenced, Leased, Registered, Renewed, not_given_up, registering
 from quorate._limits import HoldLimits, start_limits
 from quorate._logging import logger
-from quorate._ownership import Acquisitions, call_site, hand_over
+from quorate._ownership import Acquisitions, hand_over
 from quorate._values import (
     Duration,
     HasId,
@@ -76,7 +76,6 @@ class LostSignal:
 
     def wait(self, timeout: Duration | None = None) -> bool:
         """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
-        self._handle._add_worker()
         return self._handle._losable.wait_lost(timeout).wait()
 
 
@@ -129,7 +128,7 @@ class _Fenced(Fenced, _Renewed):
             self._end_block(error)
 
     def _give_up(self) -> None:
-        self._release().wait()
+        self._guard.unlock().wait()
 
     def put(
         self,
@@ -141,8 +140,7 @@ class _Fenced(Fenced, _Renewed):
     ) -> PutResult:
         """Writes a key if the server finds that this is still held. Otherwise it writes nothing and
         raises ``LockLostError``."""
-        self._add_worker()
-        return self._fence.put(key, value, lease, previous).wait()
+        return self._guard.put(key, value, lease, previous).wait()
 
     def txn(
         self,
@@ -152,8 +150,7 @@ class _Fenced(Fenced, _Renewed):
     ) -> TxnResult:
         """Runs a transaction if the server finds that this is still held. Otherwise it runs neither
         branch and raises ``LockLostError``."""
-        self._add_worker()
-        return self._fence.txn(list(when), list(then), list(otherwise)).wait()
+        return self._guard.txn(list(when), list(then), list(otherwise)).wait()
 
 
 class Work(_Fenced):
@@ -163,13 +160,6 @@ class Work(_Fenced):
     #: Limits the completion at the end of a block.
     _timeout: Duration | None = None
     _completes = True
-
-    def __init__(self, guard: _quorate.Guard) -> None:
-        super().__init__(guard)
-        self._guard = guard
-
-    def _release(self) -> _quorate.Operation[None]:
-        return self._guard.unlock()
 
     def _end_block(self, error: BaseException | None) -> None:
         if error is not None:
@@ -187,16 +177,12 @@ class LockGuard(_Fenced):
 
     def __init__(self, guard: _quorate.Guard) -> None:
         super().__init__(guard)
-        self._guard = guard
         self.name = guard.name
 
     def unlock(self) -> None:
         """Releases the lock; the next in line has it when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
         self._give_up()
-
-    def _release(self) -> _quorate.Operation[None]:
-        return self._guard.unlock()
 
 
 class Lock:
@@ -224,7 +210,7 @@ class Lock:
         """
         guard = LockGuard(self._request(start_limits(self._limits, check_on_thread)).wait())
         self._acquisitions.add(guard, threading.get_ident())
-        return hand_over(guard, self._core, call_site(), keep)
+        return hand_over(guard, self._core, keep)
 
     def release(self) -> None:
         """Releases the lock that this object acquired. Raises ``LockLostError`` if it was lost
@@ -250,10 +236,9 @@ class Leadership(_Fenced):
 
     _consequence = "the leadership was resigned"
 
-    def __init__(self, core: _quorate.Core, leadership: _quorate.Leadership) -> None:
+    def __init__(self, core: _quorate.Core, leadership: _quorate.Guard) -> None:
         super().__init__(leadership)
         self._core = core
-        self._leadership = leadership
         self.name = leadership.name
 
     def register(
@@ -272,22 +257,18 @@ class Leadership(_Fenced):
     ) -> Registration:
         """Like the client's ``register``, but the instance is listed only while this leadership is
         held, with the token in its metadata as ``quorate.leader.token``. Raises ``LockLostError``."""
-        site = call_site()
         instance = service, address, id, weight, zone, version, metadata, status, ttl
-        registration = Registration(registering(self._core, *instance, self._fence).wait(), site)
-        return hand_over(registration, self._core, site, keep)
+        registration = Registration(registering(self._core, *instance, self._guard).wait())
+        return hand_over(registration, self._core, keep)
 
     def proclaim(self, value: str | bytes) -> None:
         """Changes what others see of the leader. Raises ``LockLostError``."""
-        self._leadership.proclaim(value).wait()
+        self._guard.proclaim(value).wait()
 
     def resign(self) -> None:
         """Gives leadership up; the next in line leads when this returns. Does nothing the second
         time. Raises ``LockLostError`` if it was lost before."""
         self._give_up()
-
-    def _release(self) -> _quorate.Operation[None]:
-        return self._leadership.resign()
 
 
 class Lease(Leased, _Renewed):

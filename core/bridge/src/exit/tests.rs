@@ -76,7 +76,7 @@ fn close_all_closes_tracked_and_kept_clients_and_works_again() {
         let (tracked, kept) = (process.tracked(), process.client());
         process.runtimes.keep(environment, kept.clone());
         assert!(!process.is_closed(&tracked) && !process.is_closed(&kept));
-        process.runtimes.close_all(&Closing::Ended);
+        process.runtimes.close_all(Closing::Ended);
         assert!(process.is_closed(&tracked) && process.is_closed(&kept));
     }
 }
@@ -95,7 +95,7 @@ fn a_tracked_client_ends_when_it_is_dropped_and_leaves_the_list() {
 fn close_all_waits_for_a_dropped_client_until_the_timeout() {
     let process = Process::new();
     process.start_revocation(&process.tracked());
-    assert_takes_the_close_timeout(|| _ = process.runtimes.close_all(&Closing::Ended));
+    assert_takes_the_close_timeout(|| _ = process.runtimes.close_all(Closing::Ended));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn an_environment_closes_only_its_own_clients() {
     process.runtimes.close_environment(1);
     assert!(process.is_closed(&own));
     assert!(!process.is_closed(&other) && !process.is_closed(&tracked));
-    process.runtimes.close_all(&Closing::Ended);
+    process.runtimes.close_all(Closing::Ended);
     assert!(process.is_closed(&other) && process.is_closed(&tracked));
 }
 
@@ -140,7 +140,7 @@ fn a_kept_client_lives_until_it_is_forgotten() {
 #[test]
 fn closing_starts_no_runtime() {
     let runtimes = Runtimes::new();
-    runtimes.close_all(&Closing::Ended);
+    runtimes.close_all(Closing::Ended);
     runtimes.close_environment(0);
     assert!(runtimes.if_running(|_, _| ()).is_none());
 }
@@ -158,7 +158,7 @@ fn a_forked_child_touches_neither_the_parents_clients_nor_its_lock() {
         if child == 0 {
             // SAFETY: `alarm` has no preconditions.
             unsafe { libc::alarm(60) };
-            process.runtimes.close_all(&Closing::Ended);
+            process.runtimes.close_all(Closing::Ended);
             process.runtimes.shut_down();
             let untouched = open.entries.len() == 1;
             // SAFETY: always sound; skips the test harness on purpose.

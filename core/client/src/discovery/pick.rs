@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_balance::{Endpoint, Moment, Outcome, PickContext, PickHandle, Why};
 use quorate_policy::router::{self, CallRules, Fallback, RouteFacts, Unrouted};
 use quorate_policy::{Call, RetryOn};
-use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey, worker};
 
 use super::hedging::Entrant;
 use super::service::Service;
@@ -182,7 +182,11 @@ pub(crate) fn pick(
         Some((facts, series)) => (Some(facts), series),
         None => (None, SeriesId::PLAIN),
     };
+    let instance = &routed.picked.endpoint.payload;
+    let is_picked =
+        |id: &&str| *id == instance.id || worker::endpoint_id(id) == instance.endpoint_id();
     Ok(Pick {
+        is_repeat: options.exclude_ids.iter().any(is_picked),
         endpoint: routed.picked.endpoint,
         handle: Some(routed.picked.handle),
         why: routed.picked.why,
@@ -253,6 +257,8 @@ pub struct Pick {
     facts: Option<Arc<RouteFacts>>,
     series: SeriesId,
     is_retry: bool,
+    /// Whether the instance is one that the call has excluded, for lack of another.
+    pub(crate) is_repeat: bool,
     /// Whether the instance owns the partition of the call's key, or waits for it.
     pub(crate) is_of_partition: bool,
     /// Whether an adapter waits for the response, so that a drop ends a wait. A program may just have kept its pick.
@@ -345,6 +351,16 @@ impl Pick {
     #[must_use]
     pub fn rules(&self) -> CallRules {
         self.facts().map(|facts| facts.rules()).unwrap_or_default()
+    }
+
+    /// Whether to make a retry with this pick: its instance is not an excluded one, and the service's retry budget
+    /// allows it. Takes the retry out of that budget if so. False once the pick is reported.
+    #[must_use]
+    pub fn may_retry(&self) -> bool {
+        let service = &self.service;
+        self.handle.is_some()
+            && !self.is_repeat
+            && service.balancer.may_retry(service.clock.moment())
     }
 
     /// The route, subset, lane and rules; `None` if the service has no policy.

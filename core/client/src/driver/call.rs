@@ -28,7 +28,8 @@ use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
 use crate::error::{
-    CallError, Failure, NO_LEADER, Operation, Reach, Rejection, pause_after_overload,
+    CallError, Failure, NO_LEADER, Operation, Reach, Rejection, is_outage, is_standby,
+    pause_after_overload,
 };
 use crate::metrics::{Counters, count};
 
@@ -119,14 +120,14 @@ impl Calls {
         &self.counters
     }
 
-    /// How many calls have failed, and leases were lost, because no server responded.
+    /// How many calls have failed, and leases were lost, because no server responded or the cluster was a standby.
     pub(crate) fn outages(&self) -> u64 {
         self.counters.outages.load(Ordering::Relaxed)
     }
 
     fn count_outage<T>(&self, result: Result<T, CallError>) -> Result<T, CallError> {
         result.inspect_err(|CallError { error, .. }| {
-            if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) {
+            if is_outage(error) || is_standby(error) {
                 count(&self.counters.outages);
             }
         })

@@ -30,7 +30,7 @@ pub(crate) enum State {
 pub(crate) enum Event {
     /// The lease was not renewed in time, or a server no longer has it or the key.
     Lost,
-    /// The client was closed, and not by the guard's owner.
+    /// The client was closed, while the work may go on.
     Closed,
     /// The work is asked to stop.
     Stopped(Cause),
@@ -42,6 +42,9 @@ pub(crate) enum Event {
 
 pub(crate) const LOST: Cause = "its lease ended, its key was deleted or its permission was revoked";
 pub(crate) const CLOSED: Cause = "its client was closed";
+pub(crate) const OVERDUE: Cause = "its longest hold has passed";
+/// Only work that has outlived its block or job sees this loss.
+pub(crate) const BLOCK_ENDED: Cause = "its block has ended";
 
 impl State {
     /// `None` unless a loss was signalled.

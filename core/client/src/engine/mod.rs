@@ -9,6 +9,7 @@ pub(crate) mod denied_lease;
 pub(crate) mod double_barrier;
 pub(crate) mod hold;
 pub(crate) mod installation;
+pub(crate) mod job;
 pub(crate) mod layout;
 pub(crate) mod leaders;
 pub(crate) mod leases;

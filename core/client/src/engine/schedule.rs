@@ -146,17 +146,14 @@ impl Planner {
         self.latest = self
             .timetable
             .latest(now.saturating_sub(window).max(1), now);
-        let from = self.latest.unwrap_or(0);
-        // A replica whose clock is ahead may have completed a later time. One that is far ahead must not stop the job.
-        let since_latest =
-            RangeOptions::between(self.job.at(from).done(), self.job.at(from + window).done());
+        let latest = self.job.at(self.latest.unwrap_or(0));
         let directory = |name| RangeOptions::prefix(self.job.key(name));
         let newest = directory(DONE).sort(SortBy::Key, Order::Descending);
         let ranges = [
             RangeOptions::prefix(self.replicas(&self.stored_id)).count_only(),
             directory(RUNNING).keys_only().limit(MAX_READ),
             directory(UNFINISHED).limit(MAX_READ),
-            since_latest.count_only(),
+            RangeOptions::key(latest.done()).count_only(),
             newest.keys_only().limit(1),
         ];
         Txn::new()
@@ -180,7 +177,7 @@ impl Planner {
             replicas,
             running,
             unfinished,
-            since_latest,
+            latest_done,
             newest,
         ] = ranges(result);
         let (schedule, horizon) = (schedule.kvs.first(), horizon.kvs.first());
@@ -225,8 +222,8 @@ impl Planner {
                 let is_due = |time: &i64| {
                     (now - time <= self.grace || (is_awaited(*time) && now - time <= PUNCTUAL))
                         && *time >= since
-                        && since_latest.count == 0
-                        && under_way.range(time..).next().is_none()
+                        && latest_done.count == 0
+                        && !under_way.contains(time)
                         && forgotten < Some(*time)
                 };
                 let Some(time) = self.latest.filter(is_due) else {

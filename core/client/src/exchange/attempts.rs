@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_balance::{MAX_REPICKS, Outcome};
 use quorate_policy::Labels;
 use quorate_policy::router::CallRules;
-use quorate_types::{Error, worker};
+use quorate_types::Error;
 use tokio::time::Instant;
 
 use super::hedge::{HedgeOffer, Race};
@@ -112,11 +112,9 @@ impl Attempts {
     /// An instance that has not failed this request and is not `skipped`, such as for lack of a connection.
     pub fn another(&mut self, skipped: &[&str]) -> Option<Pick> {
         let excluded = self.excluded(skipped);
-        let pick = self.pick_except(&excluded).ok()?;
-        let endpoint = pick.instance().endpoint_id();
-        let mut excluded = excluded.iter();
-        let is_excluded = excluded.any(|id| id == pick.id() || worker::endpoint_id(id) == endpoint);
-        (!is_excluded).then_some(pick)
+        self.pick_except(&excluded)
+            .ok()
+            .filter(|pick| !pick.is_repeat)
     }
 
     /// The instance for the next attempt, if the rules and the retry budget allow one.

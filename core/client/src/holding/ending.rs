@@ -12,10 +12,10 @@ use quorate_types::Error;
 use tokio::time::sleep;
 
 use super::limits::Supervision;
-use super::{Hold, Worker, Workers, watch_over};
+use super::{Hold, watch_over};
 use crate::client::Inner;
 use crate::driver::leases::{keep_renewing, renew, revoke_quietly};
-use crate::engine::hold::{CLOSED, Event, State};
+use crate::engine::hold::{BLOCK_ENDED, CLOSED, Event, State};
 use crate::engine::queue::item::check_delay;
 use crate::fence::Fence;
 use crate::notice::notice;
@@ -27,10 +27,10 @@ const LATE_WORK: Duration = Duration::from_secs(30);
 const MAX_ERROR_BYTES: usize = 1024;
 
 /// The circumstances in which a client is closed. They decide what happens to its guards.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub enum Closing {
-    /// The program closes it, from this worker if that is known. Only the closer's own guards are released.
-    By(Option<Worker>),
+    /// Work may go on under its guards, so none is released unless the program has [asked for that](Fence::release_at_close).
+    Running,
     /// The process is shutting down, but may finish its work first.
     Stopping,
     /// None of the program's code can run any more. All guards are released.
@@ -60,17 +60,17 @@ impl Holds {
     }
 
     /// Notifies the holds of a client that has begun to close. The future waits for the releases.
-    pub(crate) fn close(&self, closing: &Closing) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn close(&self, closing: Closing) -> impl Future<Output = ()> + use<> {
         let mut holds: Vec<_> = self.0.lock().values().cloned().collect();
         for hold in &holds {
             hold.apply(Event::Stopped(CLOSED));
             match closing {
                 Closing::Stopping => {}
                 _ if hold.is_remote.load(Relaxed) => hold.apply(Event::Closed),
-                Closing::By(closer) if !hold.workers.lock().are_only(closer.as_ref()) => {
+                Closing::Running if !hold.ends_before_close.load(Relaxed) => {
                     hold.apply(Event::Closed)
                 }
-                Closing::By(_) | Closing::Ended => hold.apply(Event::WorkEnded),
+                Closing::Running | Closing::Ended => hold.apply(Event::WorkEnded),
             }
         }
         holds.retain(|hold| hold.state().has_ended());
@@ -116,7 +116,9 @@ async fn run(inner: &Arc<Inner>, hold: &Hold, supervision: Supervision) {
             () = hold_on => {}
         }
         if has_own_lease {
-            inner.leases.remove(id);
+            if !hold.is_job.load(Relaxed) {
+                inner.leases.remove(id);
+            }
             // The work gets a whole TTL from the signal. If this fails, it has the rest of the current one.
             if !hold.lease.remaining().is_zero() {
                 let _ = Box::pin(renew(&calls(), id)).await;
@@ -156,20 +158,15 @@ impl Fence {
         self.hold.is_collectable.store(true, Relaxed);
     }
 
-    /// Names the thread that acquired the guard, or `None` if the work can run anywhere. From then on, only
-    /// [`Fence::add_worker`] adds others.
-    pub fn set_worker(&self, worker: Option<Worker>) {
-        *self.hold.workers.lock() = Workers::named(worker);
+    /// The guard is a job's, which its loop ends.
+    pub(crate) fn set_job(&self) {
+        self.set_scoped();
+        self.hold.is_job.store(true, Relaxed);
     }
 
-    /// Records that the calling thread uses the guard too.
-    pub fn add_worker(&self) {
-        self.hold.workers.lock().add(Worker::current());
-    }
-
-    /// The guard's owner is about to close the client, which then releases it.
+    /// The program declares that the work ends before the client is closed, which then releases the guard.
     pub fn release_at_close(&self) {
-        self.hold.workers.lock().are_done = true;
+        self.hold.ends_before_close.store(true, Relaxed);
     }
 
     /// The work goes on in a child process, so this process's exit leaves the guard to expire.
@@ -197,6 +194,6 @@ impl Fence {
 
     /// Signals the loss to work that has outlived its block.
     pub fn interrupt(&self) {
-        self.hold.apply(Event::Stopped("its block has ended"));
+        self.hold.apply(Event::Stopped(BLOCK_ENDED));
     }
 }

@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::Hold;
 use crate::client::Inner;
 use crate::driver::call::closed;
-use crate::engine::hold::Event;
+use crate::engine::hold::{Event, OVERDUE};
 use crate::error::Operation;
 use crate::health::{Check, answer, ask, check_interval};
 use crate::notice::notice;
@@ -29,7 +29,7 @@ type Checker = Arc<dyn Fn() -> mpsc::Sender<Check> + Send + Sync>;
 #[derive(Clone, Default)]
 #[must_use]
 pub struct HoldLimits {
-    max_hold: Option<Duration>,
+    pub(crate) max_hold: Option<Duration>,
     check: Option<(Duration, Checker)>,
     pub(crate) stopped: CancellationToken,
 }
@@ -183,7 +183,7 @@ impl Supervision {
         };
         let too_long = tokio::time::sleep(self.max_hold.unwrap_or_default());
         let cause = tokio::select! {
-            () = too_long, if self.max_hold.is_some() => "its longest hold has passed",
+            () = too_long, if self.max_hold.is_some() => OVERDUE,
             () = self.unhealthy() => "its health check failed",
             never = interrupt => never,
         };

@@ -6,7 +6,7 @@ use quorate_partition::records::{Set, decode};
 use quorate_partition::{Status, keys};
 use quorate_types::{Error, ErrorCode};
 
-use super::checkpoint::{CheckpointKey, check_size};
+use super::checkpoint::{CheckpointKey, Saved, check_size};
 use super::{KIND, Partitions};
 use crate::engine::layout::check_name;
 use crate::kv::{Compare, Comparison, Op, OpResult, RangeOptions, Txn, TxnResult};
@@ -50,7 +50,7 @@ impl Partitions {
             .stored_set()
             .await?
             .is_some_and(|set| set.count.is_none());
-        let (key, mut revision) = (CheckpointKey::new(self, partition, is_named), 0);
+        let (key, mut revision) = (CheckpointKey::new(self, partition, is_named, token), 0);
         let owner = self.key(keys::OWNERS, partition);
         let is_owner = [
             Compare::exists(&*owner),
@@ -69,7 +69,7 @@ impl Partitions {
                 revision: result.revision,
                 ..save
             };
-            if key.saved(&mut revision, save) {
+            if !matches!(key.saved(&mut revision, save), Saved::Outdated) {
                 return Ok(());
             }
         }

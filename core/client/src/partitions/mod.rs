@@ -41,8 +41,7 @@ pub use self::tenure::Tenure;
 use crate::engine::layout::{check_name, state_prefix};
 use crate::kv::{KeyValue, OpResult, Txn, TxnResult, prefix_end, txn_call};
 use crate::lock::{DEFAULT_TTL, HoldLimits};
-use crate::runner::Runner;
-use crate::worker_loop::Guard;
+use crate::runner::{Guard, Runner};
 use crate::{Client, Registration};
 
 /// How long the partitions of a worker with a stable name wait for its return, unless it states a grace period.
@@ -146,8 +145,8 @@ impl Partitions {
     /// Joins the group as one worker, and calls `work` for each partition that it owns, all at the same time. It goes on
     /// through any outage, until [`Partitions::stop`].
     ///
-    /// `work` should return soon after [`Partition::stopping`]; it is not cancelled. If it fails or returns unasked,
-    /// only its partition starts again, after a pause.
+    /// `work` should return soon after [`Partition::stopping`]; it is dropped a TTL after the handover timeout. If it fails, panics or
+    /// returns unasked, only its partition starts again, after a pause.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`]; `Conflict` if the group has another count; `Closed` once the client is closed;
@@ -214,11 +213,7 @@ impl Partitions {
     #[doc(hidden)]
     pub fn runner<G: Guard + From<Partition>>(&self) -> Result<Runner<G>, Error> {
         self.check()?;
-        Ok(Runner {
-            turns: worker::turns(self),
-            lanes: None,
-            errors_are_final: false,
-        })
+        Ok(worker::runner(self))
     }
 
     /// Checks the name of a partition or a worker.

@@ -122,24 +122,30 @@ impl Session {
         let (group, owners) = (&worker.group, worker.group.key(keys::OWNERS, ""));
         let (own_key, plan_key) = (worker.key(), group.key(keys::PLANS, &worker.id));
         // Without their puts, the owners cost each worker one event for each move, and none for a new group.
-        let mut changes = select_all([&owners, &own_key, &plan_key].map(|key| {
-            let deletions_only = *key == owners;
-            let spec = WatchSpec {
-                key: key.clone().into(),
-                range_end: Vec::from_iter(deletions_only.then(|| prefix_end(key.as_bytes())))
-                    .concat(),
-                previous: false,
-                deletions_only,
-                continues_read: true,
-            };
-            watch(&group.client.inner, spec, known.revision + 1)
-        }));
+        let names = group.key(keys::NAMES, "");
+        let watched = [&owners, &own_key, &plan_key].into_iter();
+        let mut changes = select_all(watched.chain(group.count.is_none().then_some(&names)).map(
+            |key| {
+                let deletions_only = [&owners, &names].contains(&key);
+                let spec = WatchSpec {
+                    key: key.clone().into(),
+                    range_end: Vec::from_iter(deletions_only.then(|| prefix_end(key.as_bytes())))
+                        .concat(),
+                    previous: false,
+                    deletions_only,
+                    continues_read: true,
+                };
+                watch(&group.client.inner, spec, known.revision + 1)
+            },
+        ));
         let mut arrived = None;
         loop {
             while let Some(batch) = arrived.take().or_else(|| changes.next().now_or_never()?) {
                 for KeyEvent { kind, kv, .. } in batch?.events {
                     if let Some(name) = kv.key.strip_prefix(owners.as_bytes()) {
                         self.freed(kind, &String::from_utf8_lossy(name), kv.mod_revision);
+                    } else if let Some(name) = kv.key.strip_prefix(names.as_bytes()) {
+                        self.removed(kind, &String::from_utf8_lossy(name), kv.mod_revision);
                     } else if kv.key == plan_key {
                         self.assign(&kv.value);
                     } else if kv.mod_revision > known.revision {
@@ -229,6 +235,16 @@ impl Session {
     fn freed(&mut self, kind: EventKind, name: &str, revision: i64) {
         if kind == EventKind::Delete && self.share.freed(name, revision) {
             self.lose(name);
+        }
+    }
+
+    /// The plan may never show a removal, if the name is added again at once.
+    fn removed(&self, kind: EventKind, name: &str, revision: i64) {
+        if let Some((tenure, _)) = self.tenures.get(name)
+            && kind == EventKind::Delete
+            && tenure.token() < revision
+        {
+            tenure.ask_to_stop();
         }
     }
 

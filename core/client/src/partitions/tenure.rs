@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::Partitions;
-use super::checkpoint::CheckpointKey;
+use super::checkpoint::{CheckpointKey, Saved};
 use crate::engine::hold::Event;
 use crate::fence::Fence;
 use crate::holding::{Grant, Holding};
@@ -20,7 +20,6 @@ use crate::kv::KeyValue;
 use crate::lock::LockGuard;
 use crate::notice::notice;
 use crate::waiting::WITHDRAWAL;
-use crate::worker_loop::Guard;
 
 /// A handover that takes longer is shown as slow.
 const SLOW_HANDOVER: Duration = Duration::from_secs(5);
@@ -84,13 +83,10 @@ impl From<Partition> for LockGuard {
     }
 }
 
-impl Guard for Partition {
-    fn fence(&self) -> Fence {
-        self.guard.fence()
-    }
-
-    async fn release(self) -> Result<(), Error> {
-        self.guard.unlock().await
+#[doc(hidden)]
+impl AsRef<LockGuard> for Partition {
+    fn as_ref(&self) -> &LockGuard {
+        &self.guard
     }
 }
 
@@ -137,8 +133,10 @@ impl Tenure {
         let mut revision = self.0.revision.lock().await;
         loop {
             let result = fence.txn(key.save(&checkpoint, *revision)?).await?;
-            if key.saved(&mut revision, result) {
-                break;
+            match key.saved(&mut revision, result) {
+                Saved::Stored => break,
+                Saved::Removed => break self.ask_to_stop(),
+                Saved::Outdated => {}
             }
         }
         *self.0.checkpoint.lock() = Some(checkpoint);
@@ -158,6 +156,20 @@ impl Tenure {
             let ended = shared.fence.hold.ended();
             shared.asked.run_until_cancelled(ended).await;
         }
+    }
+
+    /// Waits until the work should end; `false` after the timeout.
+    pub fn wait_stopping(
+        &self,
+        timeout: Option<Duration>,
+    ) -> impl Future<Output = Result<bool, Error>> + Send + use<> {
+        let (stopping, limit) = (self.stopping(), timeout.unwrap_or(Duration::MAX));
+        async move { Ok(tokio::time::timeout(limit, stopping).await.is_ok()) }
+    }
+
+    /// The create revision of the owner key.
+    pub(super) fn token(&self) -> i64 {
+        self.0.fence.hold.token
     }
 
     pub(super) fn ask_to_stop(&self) {
@@ -226,7 +238,7 @@ pub(super) fn begin(
         fence,
         index: group.count.and_then(|_| name.parse().ok()),
         asked: CancellationToken::new(),
-        key: CheckpointKey::new(group, name, group.count.is_none()),
+        key: CheckpointKey::new(group, name, group.count.is_none(), token),
         revision: checkpoint.as_ref().map_or(0, |kv| kv.mod_revision).into(),
         checkpoint: Mutex::new(checkpoint.map(|kv| kv.value.into())),
     }));

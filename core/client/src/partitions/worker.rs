@@ -13,17 +13,17 @@ use super::session::{End, Session};
 use super::{DEFAULT_GRACE, KIND, Partition, Partitions, found, registration};
 use crate::driver::call::closed;
 use crate::engine::backoff::Backoff;
-use crate::error::Operation;
+use crate::error::{Operation, is_outage};
 use crate::holding::Supervision;
 use crate::identity::host_name;
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lease::{Lease, grant};
 use crate::notice::notice;
+use crate::runner::{Guard, Plan, Recipe, Runner};
 use crate::waiting::{deletion, may_pass, pause};
-use crate::worker_loop::{Guard, WorkerLoop};
 
 /// The most calls of the function at a time: all partitions, and as many whose work has outlasted their loss.
-const MAX_TURNS: usize = 2 * MAX_COUNT as usize;
+const MAX_TURNS: u32 = 2 * MAX_COUNT;
 
 /// The state that a worker's sessions share.
 pub(super) struct Worker {
@@ -38,11 +38,20 @@ pub(super) struct Worker {
     pub(super) statement: watch::Sender<Option<String>>,
 }
 
-pub(super) fn turns<G: Guard + From<Partition>>(group: &Partitions) -> WorkerLoop<G> {
+pub(super) fn runner<G: Guard + From<Partition>>(group: &Partitions) -> Runner<G> {
     let (sender, receiver) = mpsc::unbounded_channel::<Result<Partition, Error>>();
     let receiver = Arc::new(Mutex::new(receiver));
     let undelivered = receiver.clone();
-    let turns = WorkerLoop::until(&group.client, MAX_TURNS, &group.stop, move || {
+    let (inner, stopped) = (&group.client.inner, group.stop.child_token());
+    let plan = Plan {
+        client: &group.client,
+        recipe: Recipe::Partitions,
+        name: &group.name,
+        lanes: MAX_TURNS,
+        limits: &group.limits,
+        stopped: stopped.clone(),
+    };
+    let runner = Runner::new(plan, move || {
         let receiver = receiver.clone();
         async move {
             // The worker sends any other reason for its end.
@@ -51,7 +60,6 @@ pub(super) fn turns<G: Guard + From<Partition>>(group: &Partitions) -> WorkerLoo
             turn.unwrap_or_else(ended).map(G::from)
         }
     });
-    let (inner, stopped) = (&group.client.inner, turns.stopped.clone());
     let worker = Arc::new(Worker::new(group, stopped.clone(), sender));
     let (closing, cancelled) = (inner.closing.clone(), group.limits.stopped.clone());
     inner.runtime.spawn(async move {
@@ -70,7 +78,7 @@ pub(super) fn turns<G: Guard + From<Partition>>(group: &Partitions) -> WorkerLoo
             let _ = worker.turns.send(Err(error));
         }
     });
-    turns
+    runner
 }
 
 impl Worker {
@@ -122,7 +130,7 @@ impl Worker {
         if !is_race && !may_pass(&self.group.client.inner, &error) {
             return Err(error);
         }
-        if error.code() == ErrorCode::ResourceExhausted && !backoff.has_failed() {
+        if !is_race && !is_outage(&error) && !backoff.has_failed() {
             notice!("{}: retrying: {error}", self.group);
         }
         pause(&self.group.client.inner, backoff).await;

@@ -16,17 +16,16 @@ use super::write_once::RESOLUTION_TIMEOUT;
 use crate::driver::call::closed;
 use crate::driver::now;
 use crate::engine::backoff::Backoff;
+use crate::engine::hold::Event;
 use crate::engine::queue::item::Record;
 use crate::engine::queue::keys::OWNERS;
 use crate::engine::queue::marker::Written;
 use crate::engine::queue::pace::Pace;
 use crate::engine::queue::settings::Settings;
 use crate::error::{CallError, Operation, Reach};
-use crate::fence::Fence;
 use crate::holding::{Grant, Holding};
 use crate::lock::LockGuard;
 use crate::waiting::{WITHDRAWAL, pause, within};
-use crate::worker_loop::Guard;
 
 /// An item of a queue.
 #[derive(Clone, PartialEq, Eq)]
@@ -197,13 +196,14 @@ impl UndeliveredClaim {
     /// Takes the claim back in the background, as a drop does.
     pub(super) fn undo(&mut self) -> Option<JoinHandle<()>> {
         let Claim { guard, source, .. } = self.0.take()?;
-        guard.holding().end_work();
+        let hold = guard.fence().hold;
+        hold.apply(Event::WorkEnded);
         source.is_failure.store(false, Relaxed);
         let inner = source.queue.client.inner.clone();
         let undo = async move {
             let Source { queue, record, .. } = &*source;
             // If this fails, dropping the guard still releases the item.
-            let txn = record.undo(&queue.keys, guard.token(), guard.holding().lease());
+            let txn = record.undo(&queue.keys, guard.token(), hold.lease_id);
             let _ = queue.send(txn, false).await;
         };
         Some(inner.tasks.spawn_on(undo, &inner.runtime))
@@ -216,13 +216,10 @@ impl Drop for UndeliveredClaim {
     }
 }
 
-impl Guard for UndeliveredClaim {
-    fn fence(&self) -> Fence {
-        self.claim().fence()
-    }
-
-    async fn release(self) -> Result<(), Error> {
-        self.deliver().release().await
+#[doc(hidden)]
+impl AsRef<LockGuard> for UndeliveredClaim {
+    fn as_ref(&self) -> &LockGuard {
+        self.claim()
     }
 }
 

@@ -15,11 +15,14 @@ use tokio_util::sync::CancellationToken;
 use super::{Claim, Queue, UndeliveredClaim};
 use crate::engine::queue::item::check_delay;
 use crate::engine::queue::pace::retry_delay;
-use crate::runner::Runner;
-use crate::worker_loop::{Guard, WorkerLoop};
+use crate::runner::{Guard, Plan, Recipe, Runner};
 
 /// The most items that one call of [`Queue::run`] works on at once.
 pub const MAX_CONCURRENCY: u32 = 1024;
+/// The default of [`Queue::retry_delay`].
+pub const DEFAULT_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The default of [`Queue::max_retry_delay`].
+pub const DEFAULT_MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// A lane's right to claim and work. A suspect takes those of all lanes.
 pub(super) type Seat = OwnedSemaphorePermit;
@@ -37,8 +40,8 @@ impl Default for RunOptions {
     fn default() -> Self {
         Self {
             concurrency: 1,
-            retry_delay: Duration::from_secs(1),
-            max_retry_delay: Duration::from_secs(300),
+            retry_delay: DEFAULT_RETRY_DELAY,
+            max_retry_delay: DEFAULT_MAX_RETRY_DELAY,
             idle_timeout: None,
             stop: CancellationToken::new(),
         }
@@ -74,8 +77,9 @@ impl Queue {
 
     /// Calls `work` for each item, through any outage, until [`Queue::stop`]. Concurrent calls run in this task.
     ///
-    /// `Ok` acknowledges the item. An error is logged and stored with the item, which returns after its
-    /// [delay](Queue::retry_delay). `work` is not cancelled if its claim is lost: it can await `claim.lost()`.
+    /// `Ok` acknowledges the item. An error or a panic is logged and stored with the item, which returns after its
+    /// [delay](Queue::retry_delay). `work` is not cancelled if its claim is lost: it can await `claim.lost()`. It is dropped
+    /// if it outlasts a [limit](Queue::limits) by a TTL.
     ///
     /// # Errors
     /// [`ErrorCode::Closed`] once the client is closed; `InvalidArgument`, `Conflict`, `Unauthenticated` or
@@ -106,21 +110,24 @@ impl Queue {
                 format!("the concurrency must be from 1 to {MAX_CONCURRENCY}, not {concurrency}");
             return Err(self.error(ErrorCode::InvalidArgument, cause));
         }
-        let lanes = concurrency as usize;
         let worker = Arc::new(Worker {
             queue: self.clone(),
-            seats: Arc::new(Semaphore::new(lanes)),
+            seats: Arc::new(Semaphore::new(concurrency as usize)),
             has_suspect: watch::Sender::new(false),
         });
         let acquire = move || {
             let worker = worker.clone();
             async move { worker.next().await.map(G::from) }
         };
-        Ok(Runner {
-            turns: WorkerLoop::until(&self.client, lanes, &self.running.stop, acquire),
-            lanes: Some(lanes),
-            errors_are_final: false,
-        })
+        let plan = Plan {
+            client: &self.client,
+            recipe: Recipe::Queue,
+            name: &self.name,
+            lanes: concurrency,
+            limits: &self.limits,
+            stopped: self.running.stop.child_token(),
+        };
+        Ok(Runner::new(plan, acquire))
     }
 }
 

@@ -27,13 +27,13 @@ pub use self::status::{JobRun, JobStatus};
 use crate::Client;
 use crate::engine::once::Occurrence;
 pub use crate::engine::schedule::MAX_ATTEMPTS;
-use crate::fence::Fence;
-use crate::lock::{DEFAULT_TTL, HoldLimits, LockGuard};
-use crate::runner::Runner;
-use crate::worker_loop::Guard;
+use crate::lock::{HoldLimits, LockGuard};
+use crate::runner::{Guard, Runner};
 
 /// How late a missed time still runs, in a schedule that states no grace period.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(300);
+/// The TTL of a run, in a schedule that states none. It is renewed after a third, so a run outlasts an outage of 30 s.
+pub const DEFAULT_TTL: Duration = Duration::from_secs(60);
 /// The most runs that overlap in one call of [`Schedule::run`].
 pub const MAX_OVERLAP: usize = 8;
 const MAX_GRACE: Duration = Duration::from_secs(3660 * 86_400);
@@ -96,7 +96,7 @@ impl Schedule {
         self
     }
 
-    /// How long after this program's death another replica takes over. Default: 10 s; rounded up to whole seconds.
+    /// How long after this program's death another replica takes over. Default: [`DEFAULT_TTL`]; rounded up to whole seconds.
     pub fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
@@ -110,8 +110,9 @@ impl Schedule {
 
     /// Calls `job` for each time that falls to this replica, through any outage, until [`Schedule::stop`].
     ///
-    /// An error is logged and recorded, and the time is not repeated. A run that is lost, or fails in an outage, starts
+    /// An error, a panic or too long a hold is logged and recorded, and the time is not repeated. A run that is lost, or fails in an outage, starts
     /// again, up to [`MAX_ATTEMPTS`] times in all. `job` is not cancelled at a loss: it can await `run.lost()`.
+    /// It is dropped if it outlasts a [limit](Self::limits) by a TTL.
     ///
     /// # Errors
     /// [`ErrorCode::InvalidArgument`] for an invalid name, schedule or zone; `Closed` once the client is closed;
@@ -161,12 +162,7 @@ impl Schedule {
     #[doc(hidden)]
     pub fn runner<G: Guard + From<ScheduledRun>>(&self) -> Result<Runner<G>, Error> {
         let (job, timetable) = self.parse()?;
-        let lanes = if self.overlaps { MAX_OVERLAP } else { 1 };
-        Ok(Runner {
-            turns: replica::turns(self, job, timetable, lanes),
-            lanes: Some(lanes),
-            errors_are_final: true,
-        })
+        Ok(replica::runner(self, job, timetable))
     }
 }
 
@@ -210,12 +206,9 @@ impl From<ScheduledRun> for LockGuard {
     }
 }
 
-impl Guard for ScheduledRun {
-    fn fence(&self) -> Fence {
-        self.guard.fence()
-    }
-
-    async fn release(self) -> Result<(), Error> {
-        self.guard.unlock().await
+#[doc(hidden)]
+impl AsRef<LockGuard> for ScheduledRun {
+    fn as_ref(&self) -> &LockGuard {
+        &self.guard
     }
 }

@@ -7,18 +7,18 @@ use quorate_timetable::{Timetable, from_millis, millis};
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::Mutex;
 
-use super::{Schedule, ScheduledRun};
+use super::{MAX_OVERLAP, Schedule, ScheduledRun};
 use crate::engine::once::Occurrence;
 use crate::engine::schedule::{Planner, Step};
 use crate::error::Operation;
 use crate::holding::{Grant, Holding, Supervision};
 use crate::kv::{Txn, TxnResult, prefix_end};
 use crate::lease::{Lease, grant};
-use crate::lock::LockGuard;
+use crate::lock::{self, LockGuard};
 use crate::notice::notice;
 use crate::once::{Begun, KEPT_RUNS, KIND, complete};
+use crate::runner::{Guard, Plan, Recipe, Runner};
 use crate::waiting::{event, patient_txn};
-use crate::worker_loop::{Guard, WorkerLoop};
 
 /// A wait reads the wall clock this often, because that can step, and goes on while the machine is suspended.
 const CLOCK_CHECK: Duration = Duration::from_secs(1);
@@ -38,12 +38,11 @@ struct Replica {
     was_behind: bool,
 }
 
-pub(super) fn turns<G: Guard + From<ScheduledRun>>(
+pub(super) fn runner<G: Guard + From<ScheduledRun>>(
     schedule: &Schedule,
     job: Occurrence,
     timetable: Timetable,
-    lanes: usize,
-) -> WorkerLoop<G> {
+) -> Runner<G> {
     let grace = schedule.grace.as_millis() as i64;
     let replica = Arc::new(Mutex::new(Replica {
         schedule: schedule.clone(),
@@ -55,12 +54,24 @@ pub(super) fn turns<G: Guard + From<ScheduledRun>>(
         was_behind: false,
     }));
     let leaving = replica.clone();
-    let turns = WorkerLoop::until(&schedule.client, lanes, &schedule.stop, move || {
+    let (inner, stopped) = (&schedule.client.inner, schedule.stop.child_token());
+    let plan = Plan {
+        client: &schedule.client,
+        recipe: Recipe::Schedule,
+        name: &schedule.name,
+        lanes: if schedule.overlaps {
+            MAX_OVERLAP as u32
+        } else {
+            1
+        },
+        limits: &schedule.limits,
+        stopped: stopped.clone(),
+    };
+    let runner = Runner::new(plan, move || {
         let replica = replica.clone();
         async move { Box::pin(replica.lock().await.next()).await.map(G::from) }
     });
     // A garbage collector may keep the loop long after its stop, and a new schedule waits for this replica.
-    let (inner, stopped) = (&schedule.client.inner, turns.stopped.clone());
     let leave = async move {
         stopped.cancelled().await;
         let mut replica = leaving.lock().await;
@@ -68,7 +79,7 @@ pub(super) fn turns<G: Guard + From<ScheduledRun>>(
     };
     let leave = inner.closing.clone().run_until_cancelled_owned(leave);
     inner.tasks.spawn_on(leave, &inner.runtime);
-    turns
+    runner
 }
 
 fn now() -> i64 {
@@ -86,7 +97,9 @@ impl Replica {
     }
 
     async fn next(&mut self) -> Result<ScheduledRun, Error> {
-        let (inner, ttl) = (self.schedule.client.inner.clone(), self.schedule.ttl);
+        let inner = self.schedule.client.inner.clone();
+        // A new schedule waits this long for a replica that has died, and no run depends on it.
+        let ttl = self.schedule.ttl.min(lock::DEFAULT_TTL);
         loop {
             if self.presence.as_ref().is_none_or(Lease::is_lost) {
                 let lease = grant(&inner, ttl).await?;

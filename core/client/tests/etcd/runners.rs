@@ -120,7 +120,7 @@ async fn crash(etcd: &Etcd, client: &Client, queue: &Queue) {
     while held.len() < 4 {
         match tokio::time::timeout(3 * SHORT, &mut next).await {
             Ok(turn) => {
-                let (guard, item) = turn.unwrap().unwrap().into_parts();
+                let (guard, item) = turn.unwrap().unwrap().guard.into_parts();
                 has_poison |= item.value == "poison";
                 held.push(guard);
                 next = Box::pin(runner.next());

@@ -1,12 +1,9 @@
-//! The worker loop: `Election::run`, and concurrent turns.
+//! The loop of `Election::run`.
 
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
 
-use futures::future::join_all;
 use quorate::election::Leadership;
 use quorate::lock::HoldLimits;
-use quorate::worker_loop::WorkerLoop;
 use quorate::{Error, ErrorCode};
 use tokio::sync::Barrier;
 
@@ -90,28 +87,4 @@ async fn the_loss_of_an_inner_lease_in_an_outage_ends_only_the_turn() {
         Ok::<_, Error>(turns)
     };
     assert_eq!(soon(election.run("", work)).await, Ok(2));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
-async fn turns_run_at_once_up_to_the_concurrency_and_a_stop_lets_them_finish() {
-    let etcd = Etcd::start().await;
-    let (client, acquisitions) = (etcd.client(), AtomicUsize::new(0));
-    let campaigner = client.clone();
-    let turns = WorkerLoop::new(&client, 3, &HoldLimits::new(), move || {
-        let election = campaigner.election(format!("turn-{}", acquisitions.fetch_add(1, SeqCst)));
-        async move { election.campaign("").await }
-    });
-    let (together, writes) = (Barrier::new(3), AtomicUsize::new(0));
-    let work = async |leadership: &Leadership| {
-        together.wait().await;
-        turns.stop();
-        leadership.put("written", "").await?;
-        writes.fetch_add(1, SeqCst);
-        Ok::<_, Error>(())
-    };
-    for result in soon(join_all((0..5).map(|_| turns.run(&work)))).await {
-        assert_eq!(result.unwrap_err().code(), ErrorCode::Cancelled);
-    }
-    assert_eq!(writes.load(SeqCst), 3);
 }

@@ -9,7 +9,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use quorate::lock::{HoldLimits, LockGuard};
 use quorate::partitions::{Partition, Partitions};
-use quorate::runner::Runner;
+use quorate::runner::{Runner, Turn};
 use quorate::{ErrorCode, Registration};
 use quorate_server_base::failure::{Failure, warn};
 use quorate_types::input;
@@ -185,9 +185,13 @@ pub(super) async fn run(context: &Context, arguments: &RunArguments) -> Ending {
 async fn work(
     context: &Context,
     arguments: &RunArguments,
-    partition: Partition,
+    turn: Turn<Partition>,
     hurry: CancellationToken,
 ) -> Result<(), Failure> {
+    let Turn {
+        guard: partition,
+        job: _lane,
+    } = turn;
     let (group, name) = (&arguments.group.name, partition.name());
     let what = format!("partition {name:?} of {group:?}");
     let checkpoint = partition.checkpoint().unwrap_or_default();

@@ -8,7 +8,7 @@ use futures::StreamExt;
 use futures::future::OptionFuture;
 use futures::stream::FuturesUnordered;
 use quorate::queue::UndeliveredClaim;
-use quorate::runner::Runner;
+use quorate::runner::{Runner, Turn};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
@@ -109,11 +109,11 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
 
 /// Runs the command and ends the claim. Fails only if the worker cannot continue.
 async fn deliver(
-    claim: UndeliveredClaim,
+    turn: Turn<UndeliveredClaim>,
     mut signals: Signals,
     arguments: &RunArguments,
 ) -> Result<u8, Failure> {
-    let (guard, item) = claim.into_parts();
+    let (guard, item) = turn.guard.into_parts();
     let what = format!("delivery {} from queue {:?}", item.deliveries, guard.name());
     let name = item.name.unwrap_or_default().replace('\0', "");
     let environment = [

@@ -7,7 +7,7 @@ use clap::Args;
 use futures::FutureExt;
 use futures::future::join_all;
 use quorate::lock::LockGuard;
-use quorate::runner::Runner;
+use quorate::runner::{Runner, Turn};
 use quorate::schedule::ScheduledRun;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
@@ -51,7 +51,7 @@ pub struct RunArguments {
     #[arg(long)]
     overlap: bool,
     /// TTL of a run's lease: how long it takes until another replica takes over if this process dies
-    #[arg(long, value_name = "DURATION", default_value = "10", value_parser = seconds)]
+    #[arg(long, value_name = "DURATION", default_value = "60", value_parser = seconds)]
     ttl: Duration,
     #[command(flatten)]
     background: crate::command::Background,
@@ -105,7 +105,13 @@ async fn lane(
             _ = stop.next() => None,
             run = runner.next() => run.map_err(|error| failure(&error))?,
         };
-        let Some(run) = run else { return Ok(0) };
+        let Some(Turn {
+            guard: run,
+            job: _lane,
+        }) = run
+        else {
+            return Ok(0);
+        };
         let time = readable::time(millis(run.scheduled())).unwrap_or_default();
         let what = format!("the run of {:?} for {time}", arguments.name);
         let guard = LockGuard::from(run);

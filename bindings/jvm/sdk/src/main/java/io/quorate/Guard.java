@@ -14,7 +14,7 @@ import org.jspecify.annotations.Nullable;
 public abstract sealed class Guard extends Holding
     permits LockGuard, Leadership, Claim, Participant, Run {
   final String name;
-  final Workers workers;
+  final RawClient client;
   private final Bytes key;
   private final long token;
 
@@ -24,7 +24,7 @@ public abstract sealed class Guard extends Holding
 
   private Guard(RawClient client, Value.Guard granted) {
     super(granted.getGuard());
-    workers = Workers.track(client, raw);
+    this.client = client;
     name = granted.getName();
     key = new Bytes(granted.getKey());
     token = granted.getToken();
@@ -81,18 +81,11 @@ public abstract sealed class Guard extends Holding
   }
 
   Pending<PutResult> putOp(String key, String value) {
-    recordUse();
     return Op.execute(raw::execute, () -> Op.put(key, value));
   }
 
   <R extends OpResult> Pending<R> executeOp(Op<R> op) {
-    recordUse();
     return Op.execute(raw::execute, () -> op);
-  }
-
-  @Override
-  void recordUse() {
-    workers.addCaller();
   }
 
   /** Acknowledges a claim, records a run as done, or leaves a double barrier. */

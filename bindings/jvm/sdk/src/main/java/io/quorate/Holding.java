@@ -23,7 +23,6 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
    * time it is read, so protect writes with a {@linkplain Guard#token() fencing token}.
    */
   public boolean isLost() {
-    recordUse();
     return raw.isLost();
   }
 
@@ -48,7 +47,6 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
   }
 
   Pending<Boolean> waitLostOp(@Nullable Duration timeout) {
-    recordUse();
     return Pending.flag(() -> raw.waitLost(Native.nanosOrNull(timeout)));
   }
 
@@ -61,16 +59,8 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
    */
   @Override
   public void close() {
-    boolean wasUnprotected = Workers.wasReleasedByOther(raw);
     releaseOp().awaitClose();
-    if (wasUnprotected) {
-      throw QuorateException.of(
-          ErrorCode.LOCK_LOST, this + " was already lost: its client was closed");
-    }
   }
-
-  /** Records that the calling thread works under a guard. */
-  void recordUse() {}
 
   Pending<Void> releaseOp() {
     return endOp(raw::release);
@@ -83,7 +73,6 @@ public abstract sealed class Holding implements AutoCloseable permits Guard, Lea
   /** Leaves the guard to the operation that ends it, and returns that. */
   long ending(long operation) {
     Held.forget(raw);
-    Workers.forget(raw);
     return operation;
   }
 }

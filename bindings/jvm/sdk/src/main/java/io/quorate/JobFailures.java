@@ -16,13 +16,18 @@ final class JobFailures {
   private JobFailures() {}
 
   static RawJobFailure describe(Throwable failure) {
-    ErrorCode code = codeBehind(failure);
-    var stackTrace = new StringWriter();
-    failure.printStackTrace(new PrintWriter(stackTrace));
-    return new RawJobFailure(
-        code == null ? null : code.toString(),
-        printable(failure.toString()),
-        printable(stackTrace.toString().stripTrailing()));
+    try {
+      ErrorCode code = codeBehind(failure);
+      var stackTrace = new StringWriter();
+      failure.printStackTrace(new PrintWriter(stackTrace));
+      return new RawJobFailure(
+          code == null ? null : code.toString(),
+          printable(failure.toString()),
+          printable(stackTrace.toString()));
+    } catch (RuntimeException | StackOverflowError e) {
+      // The exception's own methods have failed, and its job must end all the same.
+      return new RawJobFailure(null, failure.getClass().getName(), "");
+    }
   }
 
   /** Replaces unpaired surrogates, which UTF-8 cannot hold. */

@@ -4,6 +4,7 @@ import io.quorate.internal.RawJobFailure;
 import io.quorate.internal.RawRunner;
 import io.quorate.internal.Value;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ExecutionException;
@@ -13,8 +14,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * One call of the {@code run} of an election, a queue, a schedule or a group of partitions.
  *
- * <p>Each of the core's lanes takes a guard, starts the job, and reports its outcome; a lane holds
- * no thread. The blocking, asynchronous and suspending forms differ only in their {@link Starter}.
+ * <p>The core starts the lanes, and decides what a job's end does; a lane holds no thread.
+ * The blocking, asynchronous and suspending forms differ only in their {@link Starter}.
  */
 final class JobLoop<G extends Guard> {
   /** Starts a job, and returns its end. {@code lost} completes if the job should be cancelled. */
@@ -30,11 +31,10 @@ final class JobLoop<G extends Guard> {
   private final CompletableFuture<@Nullable Throwable> ended = new CompletableFuture<>();
 
   private @Nullable RawRunner runner;
-  private @Nullable Throwable failure;
-  private volatile boolean isAbandoned;
+  private volatile boolean isCancelled;
 
-  /** The lanes, and the turns that run beside an open-ended lane. */
-  private int active;
+  /** The exception of the latest job that ended with its guard held; a leader's ends the loop. */
+  private volatile @Nullable Throwable lastFailure;
 
   /** Completing {@code stopped} stops the loop. */
   JobLoop(
@@ -95,17 +95,12 @@ final class JobLoop<G extends Guard> {
       ended.complete(e);
       return ended;
     }
-    int lanes = raw.lanes();
-    boolean isOpenEnded = raw.isOpenEnded();
     synchronized (this) {
       runner = raw;
-      active = lanes;
     }
     // Unlike a stage of `stopped` alone, this leaves nothing behind there when the loop ends.
     CompletableFuture.anyOf(stopped, ended).thenRun(this::stop);
-    for (int lane = 0; lane < lanes; lane++) {
-      new Lane(raw, isOpenEnded, starter).next();
-    }
+    dispatch(raw, starter);
     return ended;
   }
 
@@ -117,120 +112,67 @@ final class JobLoop<G extends Guard> {
   }
 
   /** Stops a loop whose jobs are being cancelled. That is not their failure, so none is stored. */
-  void abandon() {
-    isAbandoned = true;
+  void cancel() {
+    isCancelled = true;
     stop();
   }
 
-  private synchronized void enter() {
-    active++;
+  /** Starts a lane whenever the core has a job for a new one. */
+  private void dispatch(RawRunner raw, Starter<G> starter) {
+    turn(raw::next)
+        .whenCompleteAsync(
+            (turn, cause) -> {
+              if (cause == null && turn.isPresent()) {
+                OpenClients.awaitAtExit(turn.get().client, ended);
+                dispatch(raw, starter);
+                work(turn.get(), starter);
+                return;
+              }
+              synchronized (this) {
+                // Left to the garbage collector, it would keep its health checks.
+                raw.close();
+                runner = null;
+              }
+              Throwable failure = cause == null ? lastFailure : Pending.unwrap(cause);
+              // An exit ends the loop as a stop does.
+              boolean isExit = failure instanceof ClosedException && OpenClients.isExiting();
+              ended.complete(isExit ? null : failure);
+            },
+            Native.EXECUTOR);
   }
 
-  /** Ends a lane, or a turn beside it. A failure stops the others. */
-  private void leave(@Nullable Throwable cause) {
-    Throwable first;
-    synchronized (this) {
-      if (cause != null && failure == null) {
-        failure = Pending.unwrap(cause);
-        stop();
-      }
-      if (--active > 0) {
-        return;
-      }
-      // Left to the garbage collector, it would keep its health checks.
-      Objects.requireNonNull(runner).close();
-      runner = null;
-      first = failure;
+  private CompletableFuture<Optional<G>> turn(Native.Call<Long> next) {
+    return CompletableFuture.completedFuture(Pending.optional(next, convert))
+        .thenCompose(Pending::future);
+  }
+
+  private void work(G guard, Starter<G> starter) {
+    var lost = new CompletableFuture<Void>();
+    guard
+        .waitLostAsync()
+        .thenAccept(
+            isLost -> {
+              if (isLost) {
+                lost.complete(null);
+              }
+            });
+    CompletableFuture.completedFuture(guard)
+        .thenCompose(held -> starter.start(held, lost))
+        .handle((result, cause) -> complete(guard, cause == null ? null : Pending.unwrap(cause)))
+        .thenCompose(next -> next)
+        .thenAcceptAsync(next -> next.ifPresent(held -> work(held, starter)), Native.EXECUTOR);
+  }
+
+  private CompletableFuture<Optional<G>> complete(G guard, @Nullable Throwable cause) {
+    if (guard instanceof Leadership && !guard.isLost()) {
+      lastFailure = cause;
     }
-    // An exit ends the loop as a stop does.
-    ended.complete(first instanceof ClosedException && OpenClients.isExiting() ? null : first);
+    RawJobFailure failure = cause == null ? null : JobFailures.describe(cause);
+    return turn(() -> guard.ending(guard.raw.complete(failure, isCancelled)));
   }
 
   @SuppressWarnings("unchecked")
   private static <E extends Throwable> void rethrow(Throwable failure) throws E {
     throw (E) failure;
-  }
-
-  private final class Lane {
-    private final RawRunner raw;
-    private final boolean isOpenEnded;
-    private final Starter<G> starter;
-
-    Lane(RawRunner raw, boolean isOpenEnded, Starter<G> starter) {
-      this.raw = raw;
-      this.isOpenEnded = isOpenEnded;
-      this.starter = starter;
-    }
-
-    /** Every path ends in one call of {@code next} or {@code leave}. */
-    void next() {
-      CompletableFuture.completedFuture(Pending.optional(raw::next, convert))
-          .thenCompose(Pending::future)
-          .thenComposeAsync(
-              turn -> turn.isEmpty() ? CompletableFuture.completedFuture(false) : take(turn.get()),
-              Native.EXECUTOR)
-          .whenComplete(
-              (continues, cause) -> {
-                if (cause == null && continues) {
-                  next();
-                } else {
-                  leave(cause);
-                }
-              });
-    }
-
-    /** Completes with whether the lane goes on. */
-    private CompletableFuture<Boolean> take(G guard) {
-      if (!isOpenEnded) {
-        return work(guard);
-      }
-      enter();
-      CompletableFuture.completedFuture(guard)
-          .thenComposeAsync(this::work, Native.EXECUTOR)
-          .whenComplete((continues, cause) -> leave(cause));
-      return CompletableFuture.completedFuture(true);
-    }
-
-    private CompletableFuture<Boolean> work(G guard) {
-      var lost = new CompletableFuture<Void>();
-      // Not the guard's own method, which would count this thread as one of its workers.
-      Pending.flag(() -> guard.raw.waitLost(null))
-          .future()
-          .thenAccept(
-              isLost -> {
-                if (isLost) {
-                  lost.complete(null);
-                }
-              });
-      var turn = new CompletableFuture<Void>();
-      guard.workers.setTurn(turn);
-      return CompletableFuture.completedFuture(guard)
-          .thenCompose(held -> starter.start(held, lost))
-          .handle((result, cause) -> end(guard, cause == null ? null : Pending.unwrap(cause)))
-          .thenCompose(continues -> continues)
-          .whenComplete(
-              (continues, cause) -> {
-                if (cause != null) {
-                  // Whatever has gone wrong, the guard must not stay renewed.
-                  guard.releaseOp().future();
-                }
-                turn.complete(null);
-              });
-    }
-
-    /** Fails with the job's exception if that ends the loop. */
-    private CompletableFuture<Boolean> end(G guard, @Nullable Throwable cause) {
-      if (cause != null && isAbandoned) {
-        return guard.releaseOp().future().handle((released, lessImportant) -> false);
-      }
-      RawJobFailure described = cause == null ? null : JobFailures.describe(cause);
-      return Pending.flag(() -> guard.ending(raw.end(guard.raw, described)))
-          .future()
-          .thenCompose(
-              continues ->
-                  continues || cause == null
-                      ? CompletableFuture.completedFuture(continues)
-                      : CompletableFuture.<Boolean>failedFuture(cause));
-    }
   }
 }

@@ -42,7 +42,7 @@ final class JobThreads<G extends Guard> implements JobLoop.Starter<G>, AutoClose
           try (interruptible;
               CallContext.Scope scope = context.attach()) {
             lost.thenRun(interruptible.open()::interrupt);
-            job.run(Workers.received(guard));
+            job.run(guard);
           } catch (Throwable failure) {
             ended.completeExceptionally(failure);
             return;

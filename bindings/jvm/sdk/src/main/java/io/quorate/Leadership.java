@@ -41,7 +41,6 @@ public final class Leadership extends Guard {
   }
 
   Pending<Void> proclaimOp(Supplier<Bytes> value) {
-    recordUse();
     return Pending.of(() -> raw.proclaim(Bytes.array(value.get(), "value")));
   }
 
@@ -81,7 +80,6 @@ public final class Leadership extends Guard {
   }
 
   Pending<Registration> registerOp(String service, String address, RegisterOptions options) {
-    recordUse();
     return Pending.of(
         () -> raw.register(service, options.instance(address).raw()), Registration::new);
   }

@@ -1,7 +1,6 @@
 package io.quorate;
 
 import io.quorate.internal.RawClient;
-import io.quorate.internal.RawGuard;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
@@ -13,10 +12,11 @@ import java.util.stream.Stream;
 
 /**
  * Keeps clients reachable until they are closed, and closes them when the JVM shuts down, so that
- * their instances and unused guards do not wait for the TTL.
+ * their instances and the guards of their jobs do not wait for the TTL.
  */
 final class OpenClients {
   private static final Map<QuorateClient, Boolean> CLOSE_ON_EXIT = new ConcurrentHashMap<>();
+  private static final Map<CompletableFuture<?>, RawClient> LOOPS = new ConcurrentHashMap<>();
   private static volatile boolean isExiting;
 
   static {
@@ -31,6 +31,13 @@ final class OpenClients {
 
   static void add(QuorateClient client, boolean closeOnExit) {
     CLOSE_ON_EXIT.put(client, closeOnExit);
+  }
+
+  /** Has the shutdown hook wait for the end of a {@code run}, if it closes this client. */
+  static void awaitAtExit(RawClient client, CompletableFuture<?> ended) {
+    if (LOOPS.put(ended, client) == null) {
+      ended.thenRun(() -> LOOPS.remove(ended));
+    }
   }
 
   /** Whether the shutdown hook has begun. */
@@ -53,33 +60,17 @@ final class OpenClients {
             .filter(Map.Entry::getValue)
             .map(entry -> entry.getKey().raw)
             .toList();
-    List<RawGuard> unused =
-        clients.stream().flatMap(client -> Workers.claimForCloser(client).stream()).toList();
-    CompletableFuture<?>[] turns =
-        clients.stream()
-            .flatMap(client -> Workers.turnsBesideCloser(client).stream())
-            .toArray(CompletableFuture<?>[]::new);
-    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(1);
+    Stream<CompletableFuture<?>> closes =
+        clients.stream().map(client -> Pending.of(client::beginExit).start().done());
+    Stream<CompletableFuture<?>> loops =
+        LOOPS.entrySet().stream().filter(loop -> clients.contains(loop.getValue())).map(Map.Entry::getKey);
     try {
-      runAll(clients.stream().map(client -> Pending.of(client::beginExit)), deadline);
-      runAll(unused.stream().map(guard -> Pending.of(guard::release)), deadline);
-      awaitAll(turns, deadline);
+      CompletableFuture.allOf(Stream.concat(closes, loops).toArray(CompletableFuture<?>[]::new))
+          .get(1, TimeUnit.SECONDS);
     } catch (InterruptedException | ExecutionException | TimeoutException e) {
       Logs.LOGGER.warn(
           "closing took over 1 s at exit; instances and locks may stay until their TTL");
     }
     Logs.flush();
-  }
-
-  private static void runAll(Stream<Pending<Void>> operations, long deadline)
-      throws InterruptedException, ExecutionException, TimeoutException {
-    CompletableFuture<?>[] started =
-        operations.map(operation -> operation.start().done()).toArray(CompletableFuture<?>[]::new);
-    awaitAll(started, deadline);
-  }
-
-  private static void awaitAll(CompletableFuture<?>[] futures, long deadline)
-      throws InterruptedException, ExecutionException, TimeoutException {
-    CompletableFuture.allOf(futures).get(deadline - System.nanoTime(), TimeUnit.NANOSECONDS);
   }
 }

@@ -67,22 +67,6 @@ final class OperationFuture<T extends @Nullable Object> extends CompletableFutur
   }
 
   @Override
-  public T join() {
-    return Workers.received(super.join());
-  }
-
-  @Override
-  public T get() throws InterruptedException, ExecutionException {
-    return Workers.received(super.get());
-  }
-
-  @Override
-  public T get(long timeout, TimeUnit unit)
-      throws InterruptedException, ExecutionException, TimeoutException {
-    return Workers.received(super.get(timeout, unit));
-  }
-
-  @Override
   public boolean cancel(boolean mayInterruptIfRunning) {
     return abandon() && super.cancel(mayInterruptIfRunning);
   }

@@ -58,7 +58,6 @@ public final class Partition extends LockGuard {
   }
 
   Pending<Void> saveOp(Supplier<Bytes> checkpoint) {
-    recordUse();
     return Pending.of(() -> raw.save(Bytes.array(checkpoint.get(), "checkpoint")));
   }
 
@@ -67,7 +66,6 @@ public final class Partition extends LockGuard {
    * lost. Unless it is lost, {@code save} and fenced writes still work.
    */
   public boolean isStopping() {
-    recordUse();
     return Native.call(raw::isStopping);
   }
 
@@ -92,7 +90,6 @@ public final class Partition extends LockGuard {
   }
 
   Pending<Boolean> waitStoppingOp(@Nullable Duration timeout) {
-    recordUse();
     return Pending.flag(() -> raw.waitStopping(Native.nanosOrNull(timeout)));
   }
 }

@@ -79,7 +79,7 @@ final class Pending<T extends @Nullable Object> {
     }
     try (Operation started = start()) {
       started.done().get(Native.nanos(timeout), TimeUnit.NANOSECONDS);
-      return Workers.received(take(started));
+      return take(started);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw interrupted();

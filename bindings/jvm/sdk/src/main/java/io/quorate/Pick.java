@@ -2,6 +2,7 @@ package io.quorate;
 
 import io.quorate.internal.Jni;
 import io.quorate.internal.NativeException;
+import io.quorate.internal.QuorateKt;
 import java.lang.ref.Reference;
 import java.time.Duration;
 import java.util.Optional;
@@ -125,7 +126,7 @@ public final class Pick implements AutoCloseable {
 
   /**
    * Whether the policy allows another attempt. Then pick with the tried ids excluded, and check
-   * {@link Service#mayRetry} on the same thread.
+   * that pick's {@link #mayRetry}.
    *
    * @param last the outcome of the last attempt
    * @param attemptsMade the attempts so far, including the first
@@ -140,6 +141,14 @@ public final class Pick implements AutoCloseable {
         () ->
             rules.shouldRetry(
                 last.ordinal(), attemptsMade, Native.nanos(elapsed), idempotent, defaultRetries));
+  }
+
+  /**
+   * Whether to make a retry with this pick: its instance is not an excluded one, and the service's
+   * retry budget allows it. Takes the retry out of that budget if so.
+   */
+  public boolean mayRetry() {
+    return QuorateKt.mayRetryPick(ticket);
   }
 
   /** Reports the outcome, with the time since the pick as the latency. */

@@ -72,10 +72,8 @@ public final class QuorateClient implements AutoCloseable {
    * Deregisters this client's instances, revokes its leases and ends its streams, also on an
    * interrupted thread. Later calls throw {@link ClosedException}.
    *
-   * <p>Every {@link Guard} is lost. It is also released if a thread blocked to acquire it, and all
-   * other threads that acquired or used it have ended or called {@code System.exit}. Otherwise work
-   * may still run under it: it passes on when it is closed, which throws {@link LockLostException},
-   * or after its TTL.
+   * <p>Every {@link Guard} is lost. Work may still run under it, so it passes on when it is closed,
+   * which throws {@link LockLostException}, or after its TTL.
    */
   @Override
   public void close() {
@@ -89,10 +87,7 @@ public final class QuorateClient implements AutoCloseable {
 
   Pending<Void> closeOp() {
     return Pending.of(
-        () -> {
-          Workers.claimForCloser(raw).forEach(RawGuard::releaseAtClose);
-          return raw.shutdown();
-        },
+        raw::shutdown,
         closed -> {
           OpenClients.remove(this);
           return null;

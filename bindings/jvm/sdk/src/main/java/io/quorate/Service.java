@@ -49,11 +49,7 @@ public final class Service {
     return Pick.from(raw, number, call.encode(null));
   }
 
-  /**
-   * Takes one retry from the service's retry budget; returns false if the budget is spent. It is
-   * also false right after this thread has picked an instance that it excluded: no untried one is
-   * left.
-   */
+  /** Takes one retry from the service's retry budget; returns false if the budget is spent. */
   public boolean mayRetry() {
     return raw.mayRetry();
   }

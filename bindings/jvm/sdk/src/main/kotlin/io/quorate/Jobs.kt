@@ -19,12 +19,11 @@ private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Un
       ensureActive()
       val ended =
           loop.start { guard, lost ->
-            guard.workers.addCoroutine()
             val result = CompletableFuture<Unit>()
             val child = async { job(guard) }
             lost.thenRun { child.cancel() }
             child.invokeOnCompletion { failure ->
-              if (!isActive) loop.abandon()
+              if (!isActive) loop.cancel()
               if (failure == null) result.complete(Unit) else result.completeExceptionally(failure)
             }
             result

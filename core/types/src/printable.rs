@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 /// Escapes control characters as Rust does (`\n`, `\u{1b}`). Of more than `limit` characters, leaves out the middle:
 /// the end of a message holds its advice.
+#[must_use]
 pub fn printable(text: &str, limit: usize) -> String {
     let omitted = text.chars().count().saturating_sub(limit);
     let head = limit - limit / 4;
