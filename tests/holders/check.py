@@ -13,6 +13,8 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
+import job_judge
+import jobs
 import judge
 import loop_judge
 import loops
@@ -30,9 +32,10 @@ KINDS = {
     outages.OutageScenario: (outages.execute, outages.judge),
     loops.LoopScenario: (loops.execute, loop_judge.judge),
     partitioned.PartitionScenario: (partitioned.execute, partition_judge.judge),
+    jobs.JobScenario: (jobs.execute, job_judge.judge),
 }
 #: The modules that draw the seeds with a prefix.
-PREFIXES = {module.PREFIX: module for module in (loops, partitioned)}
+PREFIXES = {module.PREFIX: module for module in (loops, partitioned, jobs)}
 
 
 def draw(number, prefix=""):
@@ -72,7 +75,7 @@ def seeds(text):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L3, P0..9")
+    parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L3, J0..9")
     parser.add_argument("--build", type=Path, default=ROOT, help="the built checkout to test (default: this one)")
     parser.add_argument("--jobs", type=int, default=3, help=f"clusters at a time, for {GROUP} seeds each (default: 3)")
     parser.add_argument("--directory", type=Path, default=ROOT / "target/holders", help="for failing scenarios")
@@ -91,7 +94,7 @@ def main():
     options.directory.mkdir(parents=True, exist_ok=True)
     options.directory = Path(tempfile.mkdtemp(prefix="run-", dir=options.directory.resolve()))
     # Release 0.4.0, which `--build` may name, has no loops and no partitions.
-    sources = {loops.LoopScenario: "worker", partitioned.PartitionScenario: "owner"}
+    sources = {loops.LoopScenario: "worker", partitioned.PartitionScenario: "owner", jobs.JobScenario: "unruly"}
     for name in {"holder", "guides", *(sources.get(type(scenario), "holder") for scenario in scenarios)}:
         runner.compile_program(options.build, options.directory / name)
     failed = []

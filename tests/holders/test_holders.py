@@ -21,6 +21,14 @@ OUTAGE = 233
 LOOP = 6
 #: A join and a rolling restart of `partitions.run`, on one cluster and in all languages.
 PARTITIONS = {0: "join", 2: "roll"}
+#: Jobs that misbehave, on one cluster, and a switch-over. Each fails on release f4cb1c42.
+JOBS = {
+    22: ("switch", "partitions", "c"),
+    30: ("hang-and-stop", "schedule", "node"),
+    32: ("block", "schedule", "python"),
+    33: ("exit", "partitions", "asyncio"),
+    34: ("hang", "schedule", "asyncio"),
+}
 
 
 def test_the_seeds_still_draw_these_scenarios():
@@ -34,10 +42,13 @@ def test_the_seeds_still_draw_these_scenarios():
     for number, story in PARTITIONS.items():
         group = check.draw(number, "P")
         assert (group.story, group.outage) == (story, None)
+    for number, drawn in JOBS.items():
+        job = check.draw(number, "J")
+        assert (job.story, job.loop, job.languages[0]) == drawn
 
 
 def test_programs_work_one_at_a_time(tmp_path):
     # The judge limits pauses to 5 s. With all eight clusters at once on two cores, one write can take 4 s.
     options = "--directory", tmp_path, "--jobs", 3
-    seeds = *SCENARIOS, OUTAGE, f"L{LOOP}", *(f"P{number}" for number in PARTITIONS)
+    seeds = *SCENARIOS, OUTAGE, f"L{LOOP}", *(f"P{number}" for number in PARTITIONS), *(f"J{number}" for number in JOBS)
     run(*DIES_WITH_PARENT, sys.executable, check.__file__, *options, *seeds, timeout=300)
