@@ -51,7 +51,7 @@ class JobRecord(Record):
         return self.starts[program].detail == "c"
 
     def exits_in_handler(self, program):
-        return self.scenario.story == "handler" and not self.is_c(program)
+        return self.scenario.story == "handler" and program == next(iter(self.starts))
 
     def abandoned_at(self, job):
         """The latest time at which a job that still runs is abandoned."""

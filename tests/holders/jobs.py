@@ -139,7 +139,11 @@ class JobContest(Fleet):
         name, language = self.next_program()
         self.serving.append(name)
         self.note(name, "start", language)
-        self.start_program(name, language, pipe=self.pipe if self.count == 1 else os.devnull)
+        is_first = self.count == 1
+        exits_in_handler = is_first and self.scenario.story == "handler"
+        self.start_program(
+            name, language, pipe=self.pipe if is_first else os.devnull, exits_in_handler=exits_in_handler
+        )
         return name
 
     def record(self):

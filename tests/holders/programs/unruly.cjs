@@ -79,7 +79,7 @@ const loops = {
 };
 const side = () => client.schedule(`${name}-${setting('PROGRAM')}`, '1s', { ttlMs }).run((run) => job(run, 'side'));
 
-if (story === 'handler') process.on('SIGTERM', () => process.exit(0));
+if (setting('EXITS_IN_HANDLER')) process.on('SIGTERM', () => process.exit(0));
 note('ready');
 Promise.all([loops[loop](), setting('SIDE') && side()]).then(
   () => note('quit', 'ok'),

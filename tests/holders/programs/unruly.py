@@ -168,6 +168,6 @@ async def async_main():
         await side
 
 
-if settings.story == "handler":
+if settings.exits_in_handler:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
 asyncio.run(async_main()) if settings.language == "asyncio" else main()
