@@ -89,6 +89,25 @@ def test_a_job_that_replicas_cannot_agree_on_is_refused(scheduler, options, mess
         scheduler.start()
 
 
+def test_only_the_second_interval_job_of_a_function_needs_an_id(scheduler, caplog):
+    first = scheduler.add_job(os.getpid, "interval", hours=1)
+    scheduler.start()
+    first.remove()
+    scheduler.add_job(os.getpid, "interval", hours=1)
+    assert "give each an id" not in caplog.text
+    scheduler.add_job(os.getpid, "interval", hours=2)
+    assert "give each an id" in caplog.text
+
+
+def test_a_shutdown_does_not_wait_for_an_outage_to_end(server, scheduler):
+    server.kill()
+    for number in range(30):
+        scheduler.add_job(print, id=str(number))
+    scheduler.start()
+    until("all are submitted", lambda: not scheduler.get_jobs())
+    scheduler.shutdown()
+
+
 def test_a_failure_is_recorded_and_reaches_the_listeners(scheduler, client):
     from apscheduler.events import EVENT_JOB_ERROR
 

@@ -9,21 +9,24 @@ from __future__ import annotations
 import asyncio
 import re
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from datetime import datetime, timezone
+from functools import lru_cache, partial
 from inspect import ismethod
+from itertools import count
 from typing import Any
 
 from apscheduler import events  # type: ignore[import-untyped]
 from apscheduler.executors import base  # type: ignore[import-untyped]
+from apscheduler.executors.asyncio import run_coroutine_job  # type: ignore[import-untyped]
 from apscheduler.triggers import combining, cron, date, interval  # type: ignore[import-untyped]
 from apscheduler.util import iscoroutinefunction_partial  # type: ignore[import-untyped]
 
 from quorate import _loop, _quorate
 from quorate._async import AsyncClient
-from quorate._errors import CancelledError, InvalidArgumentError, QuorateError
+from quorate._errors import CancelledError, InvalidArgumentError, QuorateError, QuorateTimeoutError
 from quorate._handles import Fenced
 from quorate._jobs import summary
 from quorate._once import AsyncRun, Run
@@ -53,6 +56,10 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
         self._stopping = threading.Event()
         self._waits: set[_quorate.Limits] = set()
         self._tasks: set[asyncio.Future[Any]] = set()
+        #: Numbers this replica's runs of one name and time, as when two jobs without ids share a function.
+        self._numbers = lru_cache(10_000)(lambda name, time: count(1))
+        #: The id of each function's unnamed interval job.
+        self._intervals: dict[str, str] = {}
         self._pool = ThreadPoolExecutor(max_workers, "quorate-apscheduler")
         # An exit joins the pool's threads before `atexit`, and must not wait for another replica's run.
         threading._register_atexit(self._stop_waiting)  # type: ignore[attr-defined]
@@ -88,11 +95,21 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
         is_named = not _RANDOM_ID.fullmatch(job.id)
         if not is_named and (job.args or job.kwargs or not job.func_ref or ismethod(job.func)):
             problem = "its function alone does not identify it; give it an id"
+        elif not is_named and isinstance(job.trigger, interval.IntervalTrigger) and self._is_second_interval(job):
+            problem = "another interval job has the same function; give each an id"
         elif iscoroutinefunction_partial(job.func) and not getattr(self._scheduler, "_eventloop", None):
             problem = "a coroutine needs an AsyncIOScheduler"
         elif not (problem := _problem_of(job.trigger)):
             return f"{self._name}/{job.id if is_named else job.func_ref}"
         raise InvalidArgumentError(f"the job {job.name!r} cannot run once among replicas: {problem}")
+
+    def _is_second_interval(self, job: Any) -> bool:
+        """A replica that starts between the times of two such jobs cannot tell which of them has run in that period."""
+        first = self._intervals.get(job.func_ref, job.id)
+        if first != job.id and self._scheduler.get_job(first):
+            return True
+        self._intervals[job.func_ref] = job.id
+        return False
 
     def _do_submit_job(self, job: Any, run_times: list[datetime]) -> None:
         def report(future: Any) -> None:
@@ -114,12 +131,17 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
     def _run(self, job: Any, name: str, run_times: list[datetime]) -> list[Any]:
         results: list[Any] = []
         for time, once in self._due(job, name, run_times, results):
-            while True:
+            guard = None
+            for attempt in count():
                 with self._waiting(job) as limits:
-                    guard = None if self._stopping.is_set() else once.acquire(limits).wait()
+                    if attempt == 0:
+                        # A shutdown lets submitted jobs run, so it cannot cancel this attempt, which does not wait.
+                        guard = once(0).acquire(_quorate.Limits(None)).wait()
+                    elif not self._stopping.is_set():
+                        guard = once(None).acquire(limits).wait()
                     break
-                self._stopping.wait(_PAUSE)
-            if guard and not self._stopping.is_set():
+                self._stopping.wait(_PAUSE if attempt else 0)
+            if guard:
                 with self._recording(job), Run(guard) as run:
                     results += base.run_job(_Punctual(job), job._jobstore_alias, [time], self._logger.name)
                     _note(run, results[-1].exception)
@@ -127,23 +149,28 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
 
     async def _run_async(self, job: Any, name: str, run_times: list[datetime]) -> list[Any]:
         results: list[Any] = []
+        task = asyncio.current_task()
         for time, once in self._due(job, name, run_times, results):
             while True:
                 with self._waiting(job) as limits:
-                    guard = await _loop.run(once.acquire(limits))
+                    guard = await _loop.run(once(None).acquire(limits))
                     break
                 await asyncio.sleep(_PAUSE)
             if guard:
                 with self._recording(job):
                     async with AsyncRun(guard, True) as run:
                         arguments = _Punctual(job), job._jobstore_alias, [time], self._logger.name
-                        results += await base.run_coroutine_job(*arguments)
-                        _note(run, results[-1].exception)
+                        results += await run_coroutine_job(*arguments)
+                        error = results[-1].exception
+                        # A cancelled task's run passes to another replica. Python 3.10 cannot tell who raised this.
+                        if isinstance(error, asyncio.CancelledError) and getattr(task, "cancelling", lambda: True)():
+                            raise error
+                        _note(run, error)
         return results
 
     def _due(
         self, job: Any, name: str, run_times: list[datetime], results: list[Any]
-    ) -> Iterator[tuple[datetime, _quorate.Once]]:
+    ) -> Iterator[tuple[datetime, Callable[[float | None], _quorate.Once]]]:
         """Lateness counts before the wait for another replica, since a takeover is always late."""
         for time in run_times:
             late = datetime.now(timezone.utc) - time
@@ -155,15 +182,16 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
             if isinstance(job.trigger, interval.IntervalTrigger):
                 # Each replica counts from its own start, but fires once in every period since 1970.
                 shared -= (shared - _EPOCH) % job.trigger.interval
-            yield time, _quorate.Once(self._core, name, shared, self._ttl, None)
+            suffix = f"#{number}" if (number := next(self._numbers(name, shared))) > 1 else ""
+            yield time, partial(_quorate.Once, self._core, name + suffix, shared, self._ttl)
 
     @contextmanager
     def _waiting(self, job: Any) -> Iterator[_quorate.Limits]:
-        """Surrounds one attempt to acquire a run, and swallows a shutdown or an outage."""
+        """Surrounds one attempt to acquire a run, and swallows a shutdown, a timeout or an outage."""
         self._waits.add(limits := _quorate.Limits(None))
         try:
             yield limits
-        except CancelledError:
+        except (CancelledError, QuorateTimeoutError):
             pass
         except QuorateError as error:
             if not error.retryable:
@@ -196,11 +224,9 @@ class _Punctual:
 
 
 def _note(run: Fenced, error: BaseException | None) -> None:
-    """A failed job counts as done, but a cancelled one passes to another replica."""
-    if isinstance(error, asyncio.CancelledError):
-        raise error
+    """A failed job counts as done."""
     if error is not None:
-        run._fence.set_error(summary(error))
+        run._guard.set_error(summary(error))
 
 
 def _problem_of(trigger: Any, is_part: bool = False) -> str:

@@ -6,14 +6,19 @@ keeps each task's last send in a fenced key. A leader that dies between a send a
 
 from __future__ import annotations
 
-from contextlib import ExitStack, suppress
+import json
+from contextlib import nullcontext, suppress
 from datetime import datetime
+from math import inf
+from time import monotonic
 from typing import Any
 
 from celery import beat  # type: ignore[import-untyped]
+from celery.utils.time import maybe_make_aware  # type: ignore[import-untyped]
 
 from quorate._errors import InvalidArgumentError, LockLostError, OutOfRangeError, QuorateError, SessionExpiredError
 from quorate._jobs import summary
+from quorate._limits import HoldLimits
 from quorate._sync import Client
 from quorate._sync_handles import Leadership
 
@@ -41,6 +46,8 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
         self._client: Client | None = None
         self._leadership: Leadership | None = None
         self._is_loaded = False
+        #: A leader whose tick outlasts this time is replaced. Celery waits for its broker inside a tick.
+        self._deadline = inf
         #: Unix seconds of the sends that no server has confirmed, by entry.
         self._unrecorded: dict[str, float] = {}
         super().__init__(app, *args, **kwargs)
@@ -49,9 +56,15 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
         """Override this to pass options. The scheduler closes the client."""
         return Client()
 
+    def setup_schedule(self) -> None:
+        # The order of Celery's default scheduler. In that of the base class, the merge removes the default entries.
+        self.merge_inplace(self.app.conf.beat_schedule)
+        self.install_default_entries(self.schedule)
+
     def tick(self, *args: Any, **kwargs: Any) -> float:
         try:
             if self._lead():
+                self._deadline = monotonic() + self._ttl
                 return float(min(super().tick(*args, **kwargs), _POLL_INTERVAL))
         except QuorateError as error:
             if not (error.retryable or isinstance(error, LockLostError | SessionExpiredError)):
@@ -59,19 +72,19 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             self.logger.warning("beat: Sending nothing for now: %s", error)
             # An entry may have advanced without being sent.
             self._is_loaded = False
+        finally:
+            self._deadline = inf
         return _POLL_INTERVAL
 
     def apply_entry(self, entry: Any, producer: Any = None) -> None:
         assert self._client and self._leadership, "only the leader ticks"
         # `reserve` has put the entry's successor into the schedule.
         time = self.schedule[entry.name].last_run_at.timestamp()
-        with ExitStack() as stack:
-            run = None
-            # The run only shows the send in the jobs' status, so a name or a time that does not fit it is no obstacle.
-            with suppress(InvalidArgumentError, OutOfRangeError):
-                run = self._client.once(f"{self._name}/{entry.name}", time, timeout=self._ttl).acquire()
-            if run:
-                stack.enter_context(run)
+        run = None
+        # The run only shows the send in the jobs' status, so a name or a time that does not fit it is no obstacle.
+        with suppress(InvalidArgumentError, OutOfRangeError):
+            run = self._client.once(f"{self._name}/{entry.name}", time, timeout=self._ttl).acquire()
+        with run or nullcontext():
             self._leadership.txn()  # Raises if another replica leads.
             self.logger.info("Scheduler: Sending due task %s (%s)", entry.name, entry.task)
             try:
@@ -79,9 +92,14 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             except Exception as error:
                 self.logger.exception("Message Error: %s", error)
                 if run:
-                    run._fence.set_error(summary(error))
-            self._unrecorded[entry.name] = time
-            self._record(self._leadership)
+                    run._guard.set_error(summary(error))
+            else:
+                self._unrecorded[entry.name] = time
+                return self._record(self._leadership)
+        # The send has failed. If the broker stays away, the leadership ends, and the next leader sends the task.
+        with self.app.connection_for_write() as connection:
+            connection.ensure_connection(interval_max=2)
+        self._leadership.put(self._keys + entry.name, repr(time))
 
     def close(self) -> None:
         client, leadership, self._client, self._leadership = self._client, self._leadership, None, None
@@ -100,7 +118,8 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             with suppress(QuorateError):
                 lost.resign()
         if not self._leadership:
-            election = client.election(f"{self._name}/celery-beat/leader", ttl=self._ttl)
+            limits = HoldLimits(healthy=lambda: monotonic() < self._deadline, interval=_POLL_INTERVAL)
+            election = client.election(f"{self._name}/celery-beat/leader", ttl=self._ttl, limits=limits)
             if election.leader():
                 return False
             self._leadership, self._is_loaded = election.campaign("", timeout=0), False
@@ -112,18 +131,26 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
     def _load(self, client: Client, leadership: Leadership) -> None:
         """Without this, a standby would send every task that was due since its own start."""
         stored = {kv.key.decode().removeprefix(self._keys): float(kv.value) for kv in client.range(self._keys).kvs}
+        key, zone = f"{self._name}/celery-beat/entries", str(self.app.conf.timezone or "UTC")
+        zones = dict.fromkeys(self.schedule, zone)
+        last_zones = json.loads(kv.value) if (kv := client.get(key)) else zones
         for name, entry in self.schedule.items():
-            if name not in stored:
-                # A new entry's first interval must not start again with each leader.
-                self._unrecorded.setdefault(name, entry.last_run_at.timestamp())
-            elif self._unrecorded.get(name, 0) <= stored[name]:
-                self._unrecorded.pop(name, None)
-            time, now = self._unrecorded.get(name) or stored[name], entry.default_now()
-            if time > now.timestamp() + _MAX_SKEW:
+            now = entry.default_now()
+            own = (maybe_make_aware(entry.last_run_at) if now.tzinfo else entry.last_run_at).timestamp()
+            time = max(stored.get(name, 0), self._unrecorded.pop(name, 0)) or own
+            if last_zones.get(name) != zone:
+                # Like beat alone, make up for no times from before an entry's return or a change of the zone.
+                time = max(time, own)
+            if time > now.timestamp() + _MAX_SKEW and "last_run_at" not in self.app.conf.beat_schedule.get(name, ()):
                 self.logger.warning("beat: The last send of %s lies in the future; check the hosts' clocks", name)
-                time = self._unrecorded[name] = now.timestamp()
-            entry.last_run_at = datetime.fromtimestamp(time, now.tzinfo)
+                time = now.timestamp()
+            if time != stored.get(name):
+                # This includes a new entry, whose first interval must not start again with each leader.
+                self._unrecorded[name] = time
+            if time != own:
+                entry.last_run_at = datetime.fromtimestamp(time, now.tzinfo)
         self._record(leadership)
+        leadership.put(key, json.dumps(zones))
         self.populate_heap()
         self._is_loaded = True
 
