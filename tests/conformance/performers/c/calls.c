@@ -126,6 +126,12 @@ static void report(struct command *command) {
 }
 
 static void may_retry(struct command *command) {
+  if (has(command, "pick")) {
+    struct thing *of = named(command, "pick");
+    if (of != NULL && ready(command)) put_bool(command, "value", quorate_pick_may_retry(of->pick));
+    let_go(of);
+    return;
+  }
   const char *service = need_text(command, "service");
   struct thing *of = client_of(command);
   if (of != NULL && ready(command)) {

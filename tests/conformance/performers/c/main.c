@@ -15,7 +15,8 @@ static struct command *running;
 static operation find(const char *op) {
   const struct entry *const tables[] = {discovery_operations, holding_operations, key_operations,
                                         watch_operations, call_operations, queue_operations,
-                                        barrier_operations, config_operations, partition_operations};
+                                        barrier_operations, config_operations, partition_operations,
+                                        job_operations};
   for (size_t i = 0; i < sizeof tables / sizeof *tables; i++) {
     for (const struct entry *entry = tables[i]; entry->op != NULL; entry++) {
       if (strcmp(entry->op, op) == 0) return entry->run;

@@ -17,6 +17,7 @@ extern const struct entry call_operations[];
 extern const struct entry config_operations[];
 extern const struct entry discovery_operations[];
 extern const struct entry holding_operations[];
+extern const struct entry job_operations[];
 extern const struct entry key_operations[];
 extern const struct entry partition_operations[];
 extern const struct entry queue_operations[];

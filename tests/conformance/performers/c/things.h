@@ -26,6 +26,7 @@ struct thing {
   quorate_config_t *config;
   char *reject_key; /* of the configuration's validator */
   quorate_cancel_t *stop; /* of a worker of partitions */
+  struct script *script;  /* of run_jobs */
   struct thing *next;
 };
 

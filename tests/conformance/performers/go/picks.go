@@ -46,7 +46,11 @@ func init() {
 			check(named[*quorate.Pick](a, "pick").ReportWith(quorate.Outcome(a.needed("outcome")), options))
 		},
 		"may_retry": func(_ context.Context, a arguments, out fields) {
-			out.set("value", client(a).MayRetry(a.needed("service")))
+			if a.has("pick") {
+				out.set("value", named[*quorate.Pick](a, "pick").MayRetry())
+			} else {
+				out.set("value", client(a).MayRetry(a.needed("service")))
+			}
 		},
 		"pick_many": func(_ context.Context, a arguments, out fields) {
 			for key, count := range pickMany(a) {

@@ -6,6 +6,7 @@ import { Fields, given, Refused } from './lines.mjs';
 import { hold, named, nothing, thing, things, writer } from './things.mjs';
 import * as values from './values.mjs';
 
+export * from './jobs.mjs';
 export * from './recipes.mjs';
 
 const { Client, Compare, Op } = quorate;
@@ -211,6 +212,11 @@ export async function report(args) {
 }
 
 export async function may_retry(args) {
+  const pick = args.text('pick');
+  if (pick !== undefined) {
+    args.end();
+    return new Fields({ value: thing(pick).mayRetry() });
+  }
   const client = named(args, 'client');
   const service = args.neededText('service');
   args.end();

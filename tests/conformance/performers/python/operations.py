@@ -240,6 +240,9 @@ class Operations:
         return Fields()
 
     async def may_retry(self, arguments: Arguments) -> Fields:
+        if pick := arguments.text("pick"):
+            arguments.end()
+            return Fields(value=self._thing(pick).may_retry())
         client = self._named(arguments, "client")
         service = arguments.needed_text("service")
         arguments.end()

@@ -10,8 +10,8 @@ import threading
 from typing import Any
 
 import quorate
+from jobs import JobOperations
 from lines import Arguments, Fields, PerformerError
-from recipes import RecipeOperations
 
 #: A value of a store may be large, and is longer when it is encoded.
 LONGEST_LINE = 1 << 26
@@ -25,7 +25,7 @@ def say(line: str) -> None:
         sys.stdout.flush()
 
 
-async def answer(operations: RecipeOperations, op: str, fields: str) -> str:
+async def answer(operations: JobOperations, op: str, fields: str) -> str:
     """Does one command."""
     try:
         operation = None if op.startswith("_") else getattr(operations, op, None)
@@ -110,7 +110,7 @@ def hello(language: str, lacks: list[str]) -> None:
 
 def blocking() -> None:
     """A thread for each command."""
-    operations = RecipeOperations(quorate.Client, BlockingReader)
+    operations = JobOperations(quorate.Client, BlockingReader)
 
     def perform(number: str, op: str, fields: str) -> None:
         command = answer(operations, op, fields)
@@ -127,7 +127,7 @@ def blocking() -> None:
 
 async def awaiting() -> None:
     """A task for each command."""
-    operations = RecipeOperations(quorate.AsyncClient, AwaitingReader)
+    operations = JobOperations(quorate.AsyncClient, AwaitingReader)
     commands: dict[str, asyncio.Future[str]] = {}
     tasks: set[asyncio.Task[None]] = set()
 

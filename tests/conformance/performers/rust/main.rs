@@ -16,6 +16,7 @@ mod clients;
 mod config;
 mod discovery;
 mod holdings;
+mod jobs;
 mod keys;
 mod names;
 mod once;
@@ -154,6 +155,8 @@ async fn dispatch(op: &str, arguments: &mut Arguments) -> Done {
         "add_partitions" => partitions::add_partitions(arguments).await,
         "remove_partitions" => partitions::remove_partitions(arguments).await,
         "partition_of" => partitions::partition_of(arguments),
+        "run_jobs" => jobs::run_jobs(arguments).await,
+        "jobs" => jobs::jobs(arguments),
         "config" => config::config(arguments).await,
         "config_get" => config::config_get(arguments),
         "config_snapshot" => config::config_snapshot(arguments),

@@ -93,7 +93,11 @@ impl Names {
             .ok_or_else(|| unknown(name))
     }
 
-    fn find<T>(&self, name: &str, of: impl FnOnce(&Thing) -> Option<T>) -> Result<T, Answer> {
+    pub(crate) fn find<T>(
+        &self,
+        name: &str,
+        of: impl FnOnce(&Thing) -> Option<T>,
+    ) -> Result<T, Answer> {
         self.with(|things| things.get(name).and_then(of))
             .ok_or_else(|| unknown(name))
     }

@@ -85,6 +85,14 @@ pub(crate) fn report(arguments: &mut Arguments) -> Done {
 }
 
 pub(crate) fn may_retry(arguments: &mut Arguments) -> Done {
+    if let Some(name) = arguments.text("pick")? {
+        arguments.end()?;
+        let value = NAMES.find(&name, |thing| match thing {
+            Thing::Pick(pick) => Some(pick.may_retry()),
+            _ => None,
+        });
+        return Ok(one("value", value?));
+    }
     let client = NAMES.client(arguments)?;
     let service = arguments.needed("service", Arguments::text)?;
     arguments.end()?;

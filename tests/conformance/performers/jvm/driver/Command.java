@@ -81,6 +81,10 @@ final class Command extends Arguments {
     return as.isPresent();
   }
 
+  String boundName() {
+    return as.orElseThrow(() -> new DriverException("performer:missing_key", "as"));
+  }
+
   static <T> T lookUp(String name, Class<T> type) {
     Object found = NAMED.get(name);
     if (!type.isInstance(found)) {

@@ -17,7 +17,6 @@ import kotlin.jvm.functions.Function2;
 import kotlinx.coroutines.Dispatchers;
 import kotlinx.coroutines.Job;
 import kotlinx.coroutines.JobKt;
-import kotlinx.coroutines.future.FutureKt;
 
 /** Calls one of the SDK's suspending extensions in the way that compiled Kotlin does. */
 final class Coroutine implements Continuation<Object> {
@@ -34,11 +33,18 @@ final class Coroutine implements Continuation<Object> {
     };
   }
 
-  /** A suspending lambda that awaits the future of {@code body}. */
+  /** A suspending lambda that awaits the future of {@code body}, also after a cancellation. */
   static <T> Function2<T, Continuation<Object>, Object> awaiting(
       Function<T, CompletableFuture<?>> body) {
-    return (argument, continuation) ->
-        FutureKt.await(body.apply(argument).thenApply(done -> (Object) Unit.INSTANCE), continuation);
+    return (argument, continuation) -> {
+      Continuation<Object> caller = IntrinsicsKt.intercepted(continuation);
+      body.apply(argument)
+          .whenComplete(
+              (done, error) ->
+                  caller.resumeWith(
+                      error == null ? Unit.INSTANCE : ResultKt.createFailure(error.getCause())));
+      return IntrinsicsKt.getCOROUTINE_SUSPENDED();
+    };
   }
 
   /** Runs the extension that corresponds to a blocking method, until it first suspends. */
@@ -82,7 +88,7 @@ final class Coroutine implements Continuation<Object> {
     try {
       ResultKt.throwOnFailure(outcome);
       result.complete(outcome);
-    } catch (RuntimeException error) {
+    } catch (RuntimeException | Error error) {
       result.completeExceptionally(error);
     }
   }

@@ -115,7 +115,7 @@ final class JobOps {
   }
 
   /** The job in the command's form. It blocks, so the other forms give it a thread. */
-  private static <G> Object job(Command c, Consumer<G> work, Object blocking) {
+  static <G> Object job(Command c, Consumer<G> work, Object blocking) {
     Function<G, CompletableFuture<?>> staged =
         guard -> CompletableFuture.runAsync(() -> work.accept(guard), JobOps::onNewThread);
     return switch (c.form) {

@@ -28,6 +28,7 @@ final class Performer {
           HoldingOps.class,
           RecipeOps.class,
           JobOps.class,
+          ScriptOps.class,
           ConfigOps.class,
           StreamOps.class,
           Performer.class);

@@ -92,6 +92,9 @@ final class PickOps {
   }
 
   static Fields mayRetry(Command c) {
+    if (c.unread.containsKey("pick")) {
+      return new Fields().set("value", c.named("pick", Pick.class).mayRetry());
+    }
     return new Fields().set("value", c.client().mayRetry(c.text("service")));
   }
 
