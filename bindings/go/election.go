@@ -40,25 +40,14 @@ func (e *Election) TryCampaign(ctx context.Context, value []byte) (*Leadership, 
 
 func (e *Election) campaign(ctx context.Context, value []byte, wait waitMode) (*Leadership, error) {
 	c := e.client
-	limits, err := c.supervise(e.options.Limits)
-	if err != nil {
-		return nil, err
-	}
-	var leadership *C.quorate_leadership_t
-	err = c.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), e.options.native(k, limits),
-			wait.timeout(k), k.cancel, pin(k, &leadership), k.err)
+	g, err := c.acquireLimited(ctx, e.options, func(k *call, hold *C.quorate_hold_options_t, lock **C.quorate_lock_t) C.quorate_code_t {
+		return C.quorate_campaign(c.handle.in(k), k.text(e.name), k.bytes(value), size(value), hold,
+			wait.timeout(k), k.cancel, (**C.quorate_leadership_t)(unsafe.Pointer(lock)), k.err)
 	})
-	var l *Leadership
-	if err == nil {
-		l, err = e.newLeadership(leadershipType.own(leadership))
-	}
 	if err != nil {
-		limits.stop()
 		return nil, err
 	}
-	stopAfter(limits, l.holding, l.handle)
-	return l, nil
+	return &Leadership{g}, nil
 }
 
 // Run calls job whenever this program becomes the leader, also after outages. Observers then see value.
@@ -86,14 +75,8 @@ func (e *Election) Run(ctx context.Context, value []byte, job func(context.Conte
 	// An abandoned job may return at any time, but it has lost its leadership.
 	var last atomic.Pointer[error]
 	err = runLoop(ctx, loop, func(t turn) C.int32_t {
-		lent := lentHandle(t.leadership)
-		defer lent.loan.end()
-		l, err := e.newLeadership(lent)
-		code := C.int32_t(C.QUORATE_CLOSED)
-		if err == nil {
-			code, err = l.runJob(ctx, func(ctx context.Context) error { return job(ctx, l) })
-		}
-		if !C.quorate_leadership_is_lost(t.leadership) {
+		code, err := e.client.takeTurn(ctx, t, func(ctx context.Context, g *guard, _ turn) error { return job(ctx, &Leadership{g}) })
+		if !C.quorate_lock_is_lost(t.lock) {
 			last.Store(&err)
 		}
 		return code
@@ -114,24 +97,6 @@ func codeOfRun(err error) C.int32_t {
 		return code
 	}
 	return C.QUORATE_FAILED_PRECONDITION
-}
-
-func (e *Election) newLeadership(held *handle[*C.quorate_leadership_t]) (l *Leadership, err error) {
-	leadership := held.ptr
-	var keySize C.size_t
-	key := C.quorate_leadership_key(leadership, &keySize)
-	l = &Leadership{handle: held}
-	l.name, l.key, l.token = e.name, goString(key, keySize), int64(C.quorate_leadership_token(leadership))
-	l.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
-		return C.quorate_leadership_put(l.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
-	}
-	l.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
-		return C.quorate_leadership_txn(l.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
-	}
-	if l.holding, err = leadershipType.track(e.client, held, l.loss()); err != nil {
-		return nil, err
-	}
-	return l, nil
 }
 
 // Leader describes an election's leader.
@@ -168,31 +133,20 @@ func (e *Election) Observe() (*Stream[Leader], error) {
 
 // Leadership is a won election. It is renewed in the background until it is resigned or lost, or its
 // client is closed.
-type Leadership struct {
-	grant
-	handle *handle[*C.quorate_leadership_t]
-}
+type Leadership struct{ *guard }
 
-var leadershipType = holdingType[*C.quorate_leadership_t]{
-	free:   func(p *C.quorate_leadership_t) { C.quorate_leadership_abandon(&p) },
-	isLost: func(p *C.quorate_leadership_t) C.bool { return C.quorate_leadership_is_lost(p) },
-	notify: func(k *call, p *C.quorate_leadership_t, queue *C.quorate_queue_t, userData unsafe.Pointer, watch **C.quorate_watch_t) C.quorate_code_t {
-		return C.quorate_leadership_notify(p, queue, userData, watch, k.err)
-	},
+func (l *Leadership) native(k *call) *C.quorate_leadership_t {
+	return (*C.quorate_leadership_t)(unsafe.Pointer(l.handle.in(k)))
 }
 
 // Proclaim changes the value that observers see. It fails with [ErrLockLost] after leadership has
 // ended.
 func (l *Leadership) Proclaim(ctx context.Context, value []byte) error {
 	return l.client.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_leadership_proclaim(l.handle.in(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
+		return C.quorate_leadership_proclaim(l.native(k), k.bytes(value), size(value), k.timeout, k.cancel, k.err)
 	})
 }
 
 // Resign lets the next candidate lead, and fails with [ErrLockLost] if leadership had been lost.
 // Resigning again does nothing.
-func (l *Leadership) Resign(ctx context.Context) error {
-	return l.release(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_leadership_resign(l.handle.in(k), k.timeout, k.cancel, k.err)
-	})
-}
+func (l *Leadership) Resign(ctx context.Context) error { return l.unlock(ctx) }

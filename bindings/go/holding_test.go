@@ -90,53 +90,21 @@ func TestAJobThatFailsOrPanicsIsRunAgain(t *testing.T) {
 	}
 }
 
-func TestCloseReleasesOnlyTheClosersGuards(t *testing.T) {
+func TestCloseLeavesTheReleaseToTheProgram(t *testing.T) {
 	client, rival, ctx := open(t), open(t), t.Context()
 	lock := func(name string) *quorate.Lock {
 		return kit.Must(client.Lock(ctx, t.Name()+name, &quorate.LockOptions{TTL: time.Hour}))
 	}
-	own, shared, derived := lock("/own"), lock("/busy/shared"), lock("/busy/derived")
-	<-inBackground(func() error {
-		shared.IsLost()
-		lock("/busy/unreachable")
-		return nil
-	})
+	unlocked, derived := lock("/unlocked"), lock("/derived")
+	lock("/unreachable")
 	work, cancel := derived.Context(ctx)
 	defer cancel()
 
 	check(t, client.Close())
 	<-work.Done()
-	if countKeys(t, rival, t.Name()+"/own/") != 0 {
-		t.Error("the closer's lock was not released")
-	}
-	matches(t, own.Unlock(ctx), quorate.ErrClosed)
 	collectGarbage()
-	matches(t, shared.Unlock(ctx), quorate.ErrLockLost)
-	check(t, kit.Must(rival.Lock(ctx, shared.Name(), nil)).Unlock(ctx))
-	if count := countKeys(t, rival, t.Name()+"/busy/"); count != 2 {
-		t.Errorf("%d of 2 locks remain", count)
-	}
-}
-
-func TestALaterCloseReleasesItsCallersGuards(t *testing.T) {
-	client, rival, ctx := open(t), open(t), t.Context()
-	lock := func(name string) *quorate.Lock {
-		return kit.Must(client.Lock(ctx, t.Name()+name, &quorate.LockOptions{TTL: time.Hour}))
-	}
-	own := lock("/own")
-	check(t, <-inBackground(func() error { lock("/busy"); return nil }))
-	check(t, <-inBackground(client.Close))
-	<-own.Lost()
-	if count := countKeys(t, rival, t.Name()+"/"); count != 2 {
-		t.Fatalf("%d of 2 locks remain after another goroutine's Close", count)
-	}
-
-	check(t, client.Close())
-	if countKeys(t, rival, t.Name()+"/own/") != 0 {
-		t.Error("the closer's lock was not released")
-	}
-	if countKeys(t, rival, t.Name()+"/busy/") != 1 {
-		t.Error("another goroutine's lock was released")
-	}
-	check(t, client.Close())
+	kit.Equal(t, "locks after the close", countKeys(t, rival, t.Name()+"/"), 3)
+	matches(t, unlocked.Unlock(ctx), quorate.ErrLockLost)
+	check(t, kit.Must(rival.Lock(ctx, unlocked.Name(), nil)).Unlock(ctx))
+	kit.Equal(t, "locks after the unlock", countKeys(t, rival, t.Name()+"/"), 2)
 }

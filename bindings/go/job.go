@@ -34,7 +34,6 @@ var (
 
 // turn has the arguments of a C job. The library frees them when that returns.
 type turn struct {
-	leadership  *C.quorate_leadership_t
 	lock        *C.quorate_lock_t
 	item        *C.quorate_work_item_t
 	scheduledMs C.int64_t
@@ -42,7 +41,7 @@ type turn struct {
 
 //export quorateGoLeaderJob
 func quorateGoLeaderJob(leadership *C.quorate_leadership_t, userData unsafe.Pointer) C.int32_t {
-	return turn{leadership: leadership}.take(userData)
+	return turn{lock: (*C.quorate_lock_t)(unsafe.Pointer(leadership))}.take(userData)
 }
 
 //export quorateGoWorkJob
@@ -95,16 +94,13 @@ func runLoop(ctx context.Context, loop loopCall, work func(turn) C.int32_t) erro
 	})
 }
 
-// runGuarded is runLoop for the loops whose guard is a quorate_lock_t.
-func (c *Client) runGuarded(ctx context.Context, loop loopCall, job func(context.Context, *guard, turn) error) error {
+// guardedJob is the program's job under the guard of a turn.
+type guardedJob func(context.Context, *guard, turn) error
+
+// runGuarded is runLoop for the loops that store the error of a job.
+func (c *Client) runGuarded(ctx context.Context, loop loopCall, job guardedJob) error {
 	return runLoop(ctx, loop, func(t turn) C.int32_t {
-		lent := lentHandle(t.lock)
-		defer lent.loan.end()
-		g, err := c.newGuard(lent)
-		code := C.int32_t(C.QUORATE_CLOSED)
-		if err == nil {
-			code, err = g.runJob(ctx, func(ctx context.Context) error { return job(ctx, g, t) })
-		}
+		code, err := c.takeTurn(ctx, t, job)
 		if err != nil {
 			text := C.CString(errorText(err))
 			defer C.free(unsafe.Pointer(text))
@@ -114,17 +110,23 @@ func (c *Client) runGuarded(ctx context.Context, loop loopCall, job func(context
 	})
 }
 
-// runJob calls the job of a lent guard, and returns its result for the library and its error. The
+// takeTurn calls a job with the lent guard, and returns its result for the library and its error. The
 // job's context has the values of the loop's, but ends only with the guard: the library decides what
 // a stop means for the turns in hand.
-func (h *holding) runJob(loop context.Context, job func(context.Context) error) (C.int32_t, error) {
-	defer h.finish()
-	ctx, cancel := h.Context(context.WithoutCancel(loop))
+func (c *Client) takeTurn(loop context.Context, t turn, job guardedJob) (C.int32_t, error) {
+	lent := lentHandle(t.lock)
+	defer lent.loan.end()
+	g, err := c.newGuard(lent)
+	if err != nil {
+		return C.QUORATE_CLOSED, err
+	}
+	defer g.finish()
+	ctx, cancel := g.Context(context.WithoutCancel(loop))
 	defer cancel()
 	code := C.int32_t(ownFailure)
-	err := isolated("the job", func() error {
-		err := job(ctx)
-		if errors.Is(err, context.Canceled) && h.IsLost() {
+	err = isolated("the job", func() error {
+		err := job(ctx, g, t)
+		if errors.Is(err, context.Canceled) && g.IsLost() {
 			code = C.QUORATE_LOCK_LOST
 		} else {
 			code = jobCode(err)

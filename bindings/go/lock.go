@@ -7,14 +7,17 @@ import "C"
 
 import (
 	"context"
+	"strconv"
 	"time"
 	"unsafe"
 )
 
-// guard is a quorate_lock_t: a lock, a permit, a claim, a barrier's hold, a participant, a run or a partition.
+// guard is a quorate_lock_t: a lock, a permit, leadership, a claim, a barrier's hold, a participant, a run or a partition.
 type guard struct {
-	grant
-	handle *handle[*C.quorate_lock_t]
+	*holding
+	handle    *handle[*C.quorate_lock_t]
+	name, key string
+	token     int64
 }
 
 var guardType = holdingType[*C.quorate_lock_t]{
@@ -61,16 +64,35 @@ func (c *Client) newGuard(held *handle[*C.quorate_lock_t]) (g *guard, err error)
 	key := C.quorate_lock_key(lock, &keySize)
 	g = &guard{handle: held}
 	g.name, g.key, g.token = C.GoString(C.quorate_lock_name(lock)), goString(key, keySize), int64(C.quorate_lock_token(lock))
-	g.put = func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
-		return C.quorate_lock_put(g.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
-	}
-	g.commit = func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
-		return C.quorate_lock_txn(g.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
-	}
-	if g.holding, err = guardType.track(c, held, g.loss()); err != nil {
+	loss := newError(ErrLockLost, strconv.Quote(g.name)+" is no longer held", "stop the protected work, then acquire again")
+	if g.holding, err = guardType.track(c, held, loss); err != nil {
 		return nil, err
 	}
 	return g, nil
+}
+
+// Name returns the name of the lock, election or recipe.
+func (g *guard) Name() string { return g.name }
+
+// Key returns the key that represents this holder.
+func (g *guard) Key() string { return g.key }
+
+// Token returns the fencing token, which is greater than that of every earlier holder.
+func (g *guard) Token() int64 { return g.token }
+
+// Put is [Client.Put], but fails with [ErrLockLost] and writes nothing after a loss or a release.
+// The server checks that in the same transaction.
+func (g *guard) Put(ctx context.Context, key string, value []byte, options *PutOptions) (*PutResult, error) {
+	return g.client.put(ctx, key, value, options, func(k *call, p putArguments, result **C.quorate_put_result_t) C.quorate_code_t {
+		return C.quorate_lock_put(g.handle.in(k), p.key, p.keySize, p.value, p.valueSize, p.options, k.timeout, k.cancel, result, k.err)
+	})
+}
+
+// Txn is [Client.Txn], fenced like Put.
+func (g *guard) Txn(ctx context.Context, txn Txn) (*TxnResult, error) {
+	return g.client.commit(ctx, txn, func(k *call, txn *C.quorate_txn_t, result **C.quorate_txn_result_t) C.quorate_code_t {
+		return C.quorate_lock_txn(g.handle.in(k), txn, k.timeout, k.cancel, result, k.err)
+	})
 }
 
 func (g *guard) unlock(ctx context.Context) error {

@@ -55,7 +55,7 @@ func (c *Client) Register(ctx context.Context, service, address string, options 
 func (l *Leadership) Register(ctx context.Context, service, address string, options *InstanceOptions) (*Registration, error) {
 	var made *C.quorate_registration_t
 	err := l.client.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_leadership_register(l.handle.in(k), k.text(service), k.text(address), options.native(k), k.timeout, k.cancel, pin(k, &made), k.err)
+		return C.quorate_leadership_register(l.native(k), k.text(service), k.text(address), options.native(k), k.timeout, k.cancel, pin(k, &made), k.err)
 	})
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ func TestARetryLoopTriesEachInstanceOnce(t *testing.T) {
 		var tried []string
 		for again := true; again; {
 			pick := kit.Must(client.Pick(t.Name(), &quorate.PickOptions{Exclude: tried}))
-			if tried != nil && !client.MayRetry(t.Name()) {
+			if tried != nil && !pick.MayRetry() {
 				break
 			}
 			tried = append(tried, pick.ID())
@@ -26,8 +26,6 @@ func TestARetryLoopTriesEachInstanceOnce(t *testing.T) {
 			again = pick.ShouldRetry(quorate.OutcomeFail, quorate.CallProgress{Attempts: len(tried), Idempotent: true, Retries: 5})
 		}
 		kit.Equal(t, "attempts", len(tried), count)
-
-		check(t, kit.Must(client.Pick(t.Name(), &quorate.PickOptions{Exclude: tried})).Report(quorate.OutcomeOK))
-		kit.Equal(t, "a retry that is asked for before its pick", client.MayRetry(t.Name()), true)
+		kit.Equal(t, "the budget alone", client.MayRetry(t.Name()), true)
 	}
 }

@@ -824,7 +824,8 @@ typedef struct quorate_config_t quorate_config_t;
 typedef struct quorate_hold_check_t quorate_hold_check_t;
 
 /**
- * Leadership that is held, renewed in the background until it is resigned or freed.
+ * Leadership that is held, renewed in the background until it is resigned or freed. Cast to a
+ * `quorate_lock_t`, it is a lock.
  */
 typedef struct quorate_leadership_t quorate_leadership_t;
 

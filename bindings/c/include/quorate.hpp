@@ -110,6 +110,17 @@ void call(F &&function) {
   if (code != QUORATE_OK) throw taken(error, code);
 }
 
+/* Calls a worker loop with a pointer to `job`. If the loop fails for its abandoned jobs, they still use that. */
+template <typename J, typename F>
+void run_loop(J job, F &&loop) {
+  auto kept = std::make_unique<J>(std::move(job));
+  call([&](auto error) {
+    quorate_code_t code = loop(kept.get(), error);
+    if (code == QUORATE_RESOURCE_EXHAUSTED) static_cast<void>(kept.release());
+    return code;
+  });
+}
+
 /* A text as C has it, which cannot hold a NUL. */
 inline const char *text(const std::string &text) {
   if (text.find('\0') != std::string::npos) {
@@ -265,7 +276,6 @@ class Watch {
   friend class Client;
   friend class Registration;
   friend class Lock;
-  friend class Leadership;
   friend class Lease;
   friend class Config;
   detail::Owned<quorate_watch_t, quorate_watch_free> handle_;
@@ -805,7 +815,6 @@ class Txn {
  private:
   friend class Client;
   friend class Lock;
-  friend class Leadership;
   Txn &when_exists(std::string_view key, bool missing) {
     return add([&](auto error) {
       return quorate_txn_when_exists(handle_.get(), key.data(), key.size(), missing, error);
@@ -823,7 +832,7 @@ class Txn {
 
 namespace detail {
 
-/* The put of a client, a lock or leadership. */
+/* The put of a client or a lock. */
 template <typename F, typename H>
 PutResult put(F function, const H &handle, std::string_view key, std::string_view value,
               const PutOptions &options, Wait wait) {
@@ -848,13 +857,13 @@ TxnResult commit(F function, const H &handle, const quorate_txn_t *txn, Wait wai
 
 /* The same for a registration. */
 template <typename F, typename H, typename O>
-void register_instance(F function, const H &handle, const std::string &service,
+void register_instance(F function, H *handle, const std::string &service,
                        const std::string &address, const InstanceOptions &given, Wait wait,
                        O &registration) {
   auto metadata = labels(given.metadata);
   auto options = options_of(given, metadata);
   call([&](auto error) {
-    return function(handle.get(), text(service), text(address), &options, wait.limit_ms,
+    return function(handle, text(service), text(address), &options, wait.limit_ms,
                     wait.cancel, Into(registration), error);
   });
 }
@@ -945,12 +954,18 @@ class [[nodiscard]] Lock {
   /* Calls `job` with a guard that borrows `lent`. Turns an exception into the job's code and error. */
   template <typename Guard>
   static std::int32_t lend(quorate_lock_t *lent, Guard guard,
-                           const std::function<void(const Guard &)> &job) noexcept {
+                           const std::function<void(const Guard &)> &job,
+                           std::exception_ptr *thrown = nullptr) noexcept {
     auto &handle = static_cast<Lock &>(guard).handle_;
     handle.reset(lent);
     quorate_code_t code = QUORATE_FAILED_PRECONDITION;
     try {
-      job(guard);
+      try {
+        job(guard);
+      } catch (...) {
+        if (thrown) *thrown = std::current_exception();
+        throw;
+      }
       code = QUORATE_OK;
     } catch (const Error &error) {
       code = error.code();
@@ -967,62 +982,28 @@ class [[nodiscard]] Lock {
 };
 
 /* Leadership that is held; resigned in the background when it goes. */
-class [[nodiscard]] Leadership {
+class [[nodiscard]] Leadership : private Lock {
  public:
-  std::string name() const { return quorate_leadership_name(handle_.get()); }
-  std::string key() const {
-    std::size_t size = 0;
-    const char *key = quorate_leadership_key(handle_.get(), &size);
-    return detail::bytes(key, size);
-  }
-  std::int64_t token() const noexcept { return quorate_leadership_token(handle_.get()); }
-  bool is_lost() const noexcept { return quorate_leadership_is_lost(handle_.get()); }
-  bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_leadership_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
-  }
-  Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_leadership_notify(handle_.get(), queue.get(), user_data,
-                                       detail::Into(watch.handle_), error);
-    });
-    return watch;
-  }
+  using Lock::name, Lock::key, Lock::token, Lock::is_lost, Lock::wait_lost, Lock::notify, Lock::put, Lock::txn;
   void proclaim(std::string_view value, Wait wait = {}) {
     detail::call([&](auto error) {
-      return quorate_leadership_proclaim(handle_.get(), value.data(), value.size(), wait.limit_ms,
-                                         wait.cancel, error);
+      return quorate_leadership_proclaim(get(), value.data(), value.size(), wait.limit_ms, wait.cancel, error);
     });
-  }
-  /* Fenced writes: they throw QUORATE_LOCK_LOST, and write nothing, unless it is still held. */
-  PutResult put(std::string_view key, std::string_view value, const PutOptions &options = {},
-                Wait wait = {}) const {
-    return detail::put(quorate_leadership_put, handle_, key, value, options, wait);
-  }
-  TxnResult txn(const Txn &txn, Wait wait = {}) const {
-    return detail::commit(quorate_leadership_txn, handle_, txn.handle_.get(), wait);
   }
   /* An instance that is listed only while this program leads. */
   Registration register_instance(const std::string &service, const std::string &address,
                                  const InstanceOptions &given = {}, Wait wait = {}) const {
     Registration registration;
-    detail::register_instance(quorate_leadership_register, handle_, service, address, given, wait,
+    detail::register_instance(quorate_leadership_register, get(), service, address, given, wait,
                               registration.handle_);
     return registration;
   }
-  void resign(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_leadership_resign(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
-  }
+  void resign(Wait wait = {}) { unlock(wait); }
 
  private:
   friend class Client;
-  detail::Owned<quorate_leadership_t, quorate_leadership_free> handle_;
+  friend class Lock;
+  quorate_leadership_t *get() const noexcept { return reinterpret_cast<quorate_leadership_t *>(handle_.get()); }
 };
 
 struct Leader {
@@ -1271,9 +1252,9 @@ class WorkQueue {
     auto turn = [](quorate_lock_t *lent, const quorate_work_item_t *item, void *data) noexcept {
       return Claim::lend(lent, Claim(nullptr, *item), *static_cast<decltype(job) *>(data));
     };
-    detail::call([&](auto error) {
+    detail::run_loop(std::move(job), [&](void *data, auto error) {
       return quorate_work_queue_run(handle_.get(), &options, stop ? stop->get() : nullptr, turn,
-                                    &job, error);
+                                    data, error);
     });
   }
   /* Opens a conditional queue. */
@@ -1386,8 +1367,8 @@ class Partitions {
     auto turn = [](quorate_lock_t *lent, void *data) noexcept {
       return Partition::lend(lent, Partition(), *static_cast<decltype(job) *>(data));
     };
-    detail::call([&](auto error) {
-      return quorate_partitions_run(handle_.get(), stop ? stop->get() : nullptr, turn, &job, error);
+    detail::run_loop(std::move(job), [&](void *data, auto error) {
+      return quorate_partitions_run(handle_.get(), stop ? stop->get() : nullptr, turn, data, error);
     });
   }
   /* These change a group without a count. Removing a name also deletes its checkpoint. */
@@ -1673,7 +1654,7 @@ class Client {
   Registration register_instance(const std::string &service, const std::string &address,
                                  const InstanceOptions &given = {}, Wait wait = {}) const {
     Registration registration;
-    detail::register_instance(quorate_register, handle_, service, address, given, wait,
+    detail::register_instance(quorate_register, handle_.get(), service, address, given, wait,
                               registration.handle_);
     return registration;
   }
@@ -1822,11 +1803,12 @@ class Client {
                       const HoldOptions &hold = {}) const {
     Leadership leadership;
     auto options = options_of(hold);
+    quorate_leadership_t *won = nullptr;
     detail::call([&](auto error) {
       return quorate_campaign(handle_.get(), detail::text(election), value.data(), value.size(),
-                              &options, wait.limit_ms, wait.cancel,
-                              detail::Into(leadership.handle_), error);
+                              &options, wait.limit_ms, wait.cancel, &won, error);
     });
+    leadership.handle_.reset(reinterpret_cast<quorate_lock_t *>(won));
     return leadership;
   }
   /* Calls `job` whenever this program leads: see quorate_run_as_leader(). An exception from it is
@@ -1834,36 +1816,26 @@ class Client {
   void run_as_leader(const std::string &election, std::string_view value,
                      const std::function<void(const Leadership &)> &job, const Cancel *cancel = nullptr,
                      const HoldOptions &hold = {}) const {
-    std::exception_ptr thrown;
-    quorate_code_t outcome = QUORATE_OK;
-    auto turn = [&](quorate_leadership_t *lent) {
-      Leadership leadership;
-      leadership.handle_.reset(lent);
-      outcome = QUORATE_OK;
-      try {
-        job(leadership);
-      } catch (const Error &error) {
-        thrown = std::current_exception();
-        outcome = error.code();
-      } catch (...) {
-        thrown = std::current_exception();
-        outcome = QUORATE_FAILED_PRECONDITION;
-      }
-      static_cast<void>(leadership.handle_.release());
-      return outcome;
+    /* The exception and the code of the latest job that has ended as the leader. */
+    auto last = std::make_shared<std::pair<std::exception_ptr, std::int32_t>>();
+    auto turn = [last, job](quorate_lock_t *lent) {
+      std::exception_ptr thrown;
+      std::int32_t code = Lock::lend<Leadership>(lent, Leadership(), job, &thrown);
+      if (!quorate_lock_is_lost(lent)) *last = {thrown, code};
+      return code;
     };
-    quorate_leader_job_t call_turn = [](quorate_leadership_t *lent, void *data) -> std::int32_t {
-      return (*static_cast<decltype(turn) *>(data))(lent);
+    quorate_leader_job_t call_turn = [](quorate_leadership_t *lent, void *data) {
+      return (*static_cast<decltype(turn) *>(data))(reinterpret_cast<quorate_lock_t *>(lent));
     };
     auto options = options_of(hold);
     try {
-      detail::call([&](auto error) {
+      detail::run_loop(turn, [&](void *data, auto error) {
         return quorate_run_as_leader(handle_.get(), detail::text(election), value.data(),
                                      value.size(), &options, cancel ? cancel->get() : nullptr,
-                                     call_turn, &turn, error);
+                                     call_turn, data, error);
       });
     } catch (const Error &error) {
-      if (error.code() == outcome) std::rethrow_exception(thrown);
+      if (error.code() == last->second) std::rethrow_exception(last->first);
       throw;
     }
   }
@@ -2048,9 +2020,9 @@ class Client {
       return Lock::lend(lent, ScheduledRun(milliseconds(scheduled_ms)),
                         *static_cast<decltype(job) *>(data));
     };
-    detail::call([&](auto error) {
+    detail::run_loop(std::move(job), [&](void *data, auto error) {
       return quorate_run_schedule(handle_.get(), detail::text(name), detail::text(when), &options,
-                                  stop ? stop->get() : nullptr, turn, &job, error);
+                                  stop ? stop->get() : nullptr, turn, data, error);
     });
   }
 

@@ -1,7 +1,6 @@
 //! Elections: campaigning, leading, asking who leads; observing is in [`crate::watch`].
 
 use std::ffi::{c_char, c_void};
-use std::ptr;
 
 use bumpalo::Bump;
 use quorate::Error;
@@ -11,18 +10,20 @@ use crate::arguments::{bytes, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
-use crate::handle::{borrow, opaque, take};
+use crate::handle::{borrow, opaque};
 use crate::lock::{self, Kind, State, quorate_hold_options_t};
 use crate::memory;
-use crate::operation::{begin_and_complete, complete};
+use crate::operation::complete;
 use crate::queue::quorate_queue_t;
 use crate::watch::quorate_watch_t;
 
-/// Leadership that is held, renewed in the background until it is resigned or freed.
+/// Leadership that is held, renewed in the background until it is resigned or freed. Cast to a
+/// `quorate_lock_t`, it is a lock.
 pub struct quorate_leadership_t {
     _opaque: [u8; 0],
 }
-opaque!(quorate_leadership_t, State, "leadership", b"QUleader");
+// It has the tag of a lock, whose functions take it.
+opaque!(quorate_leadership_t, State, "leadership", b"QUlocked");
 
 /// The election that the arguments describe.
 ///
@@ -82,9 +83,8 @@ pub unsafe extern "C" fn quorate_campaign(
 pub unsafe extern "C" fn quorate_leadership_name(
     leadership: *const quorate_leadership_t,
 ) -> *const c_char {
-    // SAFETY: as the crate's page asks of every caller.
-    let state = unsafe { borrow(leadership) };
-    state.map_or(ptr::null(), |state| state.c_name.as_ptr())
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_name(leadership.cast()) }
 }
 
 /// The key that stands for this leader, with a NUL behind it; its size goes to `size`, unless that
@@ -94,19 +94,15 @@ pub unsafe extern "C" fn quorate_leadership_key(
     leadership: *const quorate_leadership_t,
     size: *mut usize,
 ) -> *const c_char {
-    // SAFETY: as the crate's page asks of every caller.
-    unsafe {
-        let state = borrow(leadership).ok();
-        lock::key(state.map(|state| state.c_key.as_slice()), size)
-    }
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_key(leadership.cast(), size) }
 }
 
 /// The fencing token: greater than that of every earlier leader. 0 for no leadership.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_leadership_token(leadership: *const quorate_leadership_t) -> i64 {
-    // SAFETY: as the crate's page asks of every caller.
-    let state = unsafe { borrow(leadership) };
-    state.map_or(0, |state| state.token)
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_token(leadership.cast()) }
 }
 
 /// Whether leadership is lost. `false` is a snapshot, not a promise: see quorate_leadership_token().
@@ -115,13 +111,8 @@ pub unsafe extern "C" fn quorate_leadership_token(leadership: *const quorate_lea
 pub unsafe extern "C" fn quorate_leadership_is_lost(
     leadership: *const quorate_leadership_t,
 ) -> bool {
-    plain(true, || {
-        // SAFETY: as the crate's page asks of every caller.
-        let state = unsafe { borrow(leadership) };
-        state
-            .and_then(|state| state.holding.is_lost())
-            .unwrap_or(true)
-    })
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_is_lost(leadership.cast()) }
 }
 
 /// Waits until leadership is lost, and writes `true`; `false` when the time is up or it was
@@ -136,12 +127,8 @@ pub unsafe extern "C" fn quorate_leadership_wait_lost(
     lost: *mut bool,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    // SAFETY: as the crate's page asks of every caller.
-    unsafe {
-        entry(error, || {
-            lock::wait_lost(&borrow(leadership)?.holding, timeout_ms, cancel, lost)
-        })
-    }
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_wait_lost(leadership.cast(), timeout_ms, cancel, lost, error) }
 }
 
 /// Puts a QUORATE_EVENT_LOST with `user_data` into the queue when leadership is lost. Free the watch
@@ -156,12 +143,8 @@ pub unsafe extern "C" fn quorate_leadership_notify(
     watch: *mut *mut quorate_watch_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    // SAFETY: as the crate's page asks of every caller.
-    unsafe {
-        entry(error, || {
-            lock::notify(&borrow(leadership)?.holding, queue, user_data, watch)
-        })
-    }
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_notify(leadership.cast(), queue, user_data, watch, error) }
 }
 
 /// Changes what others see of the leader.
@@ -199,23 +182,16 @@ pub unsafe extern "C" fn quorate_leadership_resign(
     cancel: *mut quorate_cancel_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    // SAFETY: as the crate's page asks of every caller.
-    unsafe {
-        entry(error, || {
-            let state = borrow(leadership)?;
-            begin_and_complete(|| state.unlock(), timeout_ms, cancel)
-        })
-    }
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_unlock(leadership.cast(), timeout_ms, cancel, error) }
 }
 
 /// Frees leadership and sets the program's pointer to NULL. If it was not resigned, it is in the
 /// background. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_leadership_free(leadership: *mut *mut quorate_leadership_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(leadership) });
-    });
+    // SAFETY: the crate's contract for callers.
+    unsafe { lock::quorate_lock_free(leadership.cast()) }
 }
 
 /// Who leads. More fields may follow in a newer library.

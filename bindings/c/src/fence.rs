@@ -2,13 +2,10 @@
 
 use std::ffi::{c_char, c_void};
 
-use quorate::Error;
-use quorate::lock::Fence;
-
 use crate::arguments::{bytes, place};
 use crate::cancel::quorate_cancel_t;
 use crate::election::quorate_leadership_t;
-use crate::error::{Progress, entry, quorate_code_t, quorate_error_t};
+use crate::error::{entry, quorate_code_t, quorate_error_t};
 use crate::handle::borrow;
 use crate::kv::{put_options, put_result, quorate_put_options_t, quorate_put_result_t};
 use crate::lock::quorate_lock_t;
@@ -17,60 +14,6 @@ use crate::operation::complete;
 use crate::options::quorate_instance_options_t;
 use crate::registration::{self, quorate_registration_t};
 use crate::txn::{quorate_txn_result_t, quorate_txn_t, txn_result};
-
-/// A fenced put. An error in `fence` is returned after `result` has been set to NULL.
-///
-/// # Safety
-/// The crate's contract for callers.
-unsafe fn put(
-    fence: Result<&Fence, Error>,
-    key: *const c_void,
-    key_size: usize,
-    value: *const c_void,
-    value_size: usize,
-    options: *const quorate_put_options_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    result: *mut *mut quorate_put_result_t,
-) -> Result<Progress, Error> {
-    // SAFETY: as the caller promises.
-    unsafe {
-        let place = place(result, "result");
-        let fence = fence?.clone();
-        let key = bytes(key, key_size, "key")?.to_vec();
-        let value = bytes(value, value_size, "value")?.to_vec();
-        let options = put_options(options)?;
-        let work = async move { fence.put_with(key, value, options).await };
-        complete(work, timeout_ms, cancel, |done| {
-            if let Ok(place) = place {
-                place.put(memory::own(|memory| put_result(memory, &done)));
-            }
-        })
-    }
-}
-
-/// A fenced transaction.
-///
-/// # Safety
-/// The crate's contract for callers.
-unsafe fn commit(
-    fence: Result<&Fence, Error>,
-    txn: *const quorate_txn_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    result: *mut *mut quorate_txn_result_t,
-) -> Result<Progress, Error> {
-    // SAFETY: as the caller promises.
-    unsafe {
-        let place = place(result, "result")?;
-        let txn = borrow(txn)?.lock().clone();
-        let fence = fence?.clone();
-        let work = async move { fence.txn(txn).await };
-        complete(work, timeout_ms, cancel, |done| {
-            place.put(memory::own(|memory| txn_result(memory, &done)));
-        })
-    }
-}
 
 /// Writes a key like quorate_put(), but only while the lock is held, which the server checks in the same transaction.
 ///
@@ -92,10 +35,17 @@ pub unsafe extern "C" fn quorate_lock_put(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence());
-            put(
-                fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
-            )
+            let place = place(result, "result");
+            let fence = borrow(lock)?.fence()?.clone();
+            let key = bytes(key, key_size, "key")?.to_vec();
+            let value = bytes(value, value_size, "value")?.to_vec();
+            let options = put_options(options)?;
+            let work = async move { fence.put_with(key, value, options).await };
+            complete(work, timeout_ms, cancel, |done| {
+                if let Ok(place) = place {
+                    place.put(memory::own(|memory| put_result(memory, &done)));
+                }
+            })
         })
     }
 }
@@ -116,8 +66,13 @@ pub unsafe extern "C" fn quorate_lock_txn(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let fence = borrow(lock).and_then(|state| state.fence());
-            commit(fence, txn, timeout_ms, cancel, result)
+            let place = place(result, "result")?;
+            let txn = borrow(txn)?.lock().clone();
+            let fence = borrow(lock)?.fence()?.clone();
+            let work = async move { fence.txn(txn).await };
+            complete(work, timeout_ms, cancel, |done| {
+                place.put(memory::own(|memory| txn_result(memory, &done)));
+            })
         })
     }
 }
@@ -136,14 +91,12 @@ pub unsafe extern "C" fn quorate_leadership_put(
     result: *mut *mut quorate_put_result_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
+    let lock = leadership.cast();
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence());
-            put(
-                fence, key, key_size, value, value_size, options, timeout_ms, cancel, result,
-            )
-        })
+        quorate_lock_put(
+            lock, key, key_size, value, value_size, options, timeout_ms, cancel, result, error,
+        )
     }
 }
 
@@ -158,12 +111,7 @@ pub unsafe extern "C" fn quorate_leadership_txn(
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
-    unsafe {
-        entry(error, || {
-            let fence = borrow(leadership).and_then(|state| state.fence());
-            commit(fence, txn, timeout_ms, cancel, result)
-        })
-    }
+    unsafe { quorate_lock_txn(leadership.cast(), txn, timeout_ms, cancel, result, error) }
 }
 
 /// Registers an instance like quorate_register(), but it is listed only while this program leads. Its metadata has the

@@ -50,8 +50,8 @@ pub(crate) struct State {
     /// From quorate_job_set_error(). The core gets it only with the job's code, which decides whether it counts.
     pub(crate) job_error: OnceLock<String>,
     kind: Kind,
-    pub(crate) c_name: CString,
-    pub(crate) c_key: Vec<u8>,
+    c_name: CString,
+    c_key: Vec<u8>,
 }
 
 impl State {
@@ -431,17 +431,10 @@ pub unsafe extern "C" fn quorate_lock_key(
     size: *mut usize,
 ) -> *const c_char {
     // SAFETY: as the crate's page asks of every caller.
-    unsafe { key(borrow(lock).ok().map(|state| state.c_key.as_slice()), size) }
-}
-
-/// A key with a NUL behind it, as C reads it.
-///
-/// # Safety
-/// `size` is null or can be written to.
-pub(crate) unsafe fn key(terminated: Option<&[u8]>, size: *mut usize) -> *const c_char {
+    let terminated = unsafe { borrow(lock) }.ok().map(|state| &state.c_key);
     if !size.is_null() {
         let length = terminated.map_or(0, |key| key.len().saturating_sub(1));
-        // SAFETY: as the caller promises.
+        // SAFETY: the crate's contract for callers.
         unsafe { size.write(length) };
     }
     terminated.map_or(ptr::null(), |key| key.as_ptr().cast())

@@ -4,31 +4,15 @@ use quorate::lock::Fence;
 
 use crate::election::quorate_leadership_t;
 use crate::error::plain;
-use crate::handle::{Opaque, borrow, take};
-use crate::lock::{State, quorate_lock_t};
+use crate::handle::{borrow, take};
+use crate::lock::quorate_lock_t;
 
 /// # Safety
 /// As [`borrow`].
-unsafe fn declare(guard: *const impl Opaque<State = State>, statement: fn(&Fence)) {
-    // SAFETY: as the caller promises.
-    plain((), || {
-        drop(unsafe { borrow(guard) }.and_then(|state| state.fence().map(statement)))
-    });
-}
-
-/// Frees a guard without releasing it, unless its release has begun.
-///
-/// # Safety
-/// As [`take`].
-unsafe fn abandon(guard: *mut *mut impl Opaque<State = State>) {
+unsafe fn declare(lock: *const quorate_lock_t, statement: fn(&Fence)) {
     plain((), || {
         // SAFETY: as the caller promises.
-        if let Some(state) = unsafe { take(guard) }
-            && let (Ok(fence), Ok(Some(()))) = (state.fence(), state.holding.ask(|_| ()))
-        {
-            fence.set_collectable();
-            fence.interrupt();
-        }
+        drop(unsafe { borrow(lock) }.and_then(|state| state.fence().map(statement)));
     });
 }
 
@@ -55,20 +39,27 @@ pub unsafe extern "C" fn quorate_leadership_release_at_close(
     leadership: *const quorate_leadership_t,
 ) {
     // SAFETY: the crate's contract for callers.
-    unsafe { declare(leadership, Fence::release_at_close) }
+    unsafe { declare(leadership.cast(), Fence::release_at_close) }
 }
 
 /// Frees the lock, for a caller that cannot know whether the work has ended, such as a garbage
 /// collector. A lock that was not unlocked is lost, and passes on after its TTL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_lock_abandon(lock: *mut *mut quorate_lock_t) {
-    // SAFETY: the crate's contract for callers.
-    unsafe { abandon(lock) }
+    plain((), || {
+        // SAFETY: the crate's contract for callers.
+        if let Some(state) = unsafe { take(lock) }
+            && let (Ok(fence), Ok(Some(()))) = (state.fence(), state.holding.ask(|_| ()))
+        {
+            fence.set_collectable();
+            fence.interrupt();
+        }
+    });
 }
 
 /// Frees the leadership without releasing it; see quorate_lock_abandon().
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_leadership_abandon(leadership: *mut *mut quorate_leadership_t) {
     // SAFETY: the crate's contract for callers.
-    unsafe { abandon(leadership) }
+    unsafe { quorate_lock_abandon(leadership.cast()) }
 }

@@ -43,7 +43,7 @@ export abstract class Fenced extends Held {
   }
 
   /** @internal Calls a job, and gives the next turn of its lane. */
-  async completeAfter(job: (guard: this) => unknown): Promise<native.Turn | undefined | null> {
+  async completeAfter(job: (guard: this) => unknown): Promise<native.PendingTurn | undefined | null> {
     const failure: Parameters<native.Guard['complete']> = await this.scope(job).then(
       () => [],
       (error) =>

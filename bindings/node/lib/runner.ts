@@ -1,6 +1,6 @@
 /** The lanes of every `run`. The core's runner starts them, and decides what a job's end does. */
 
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { isGeneratorFunction } from 'node:util/types';
 import { subscribe } from './adapters/signals.js';
 import { CancelledError, InvalidArgumentError } from './errors.js';
@@ -33,8 +33,13 @@ export async function runTurns<G extends Fenced>(
   if (signal?.aborted) stop();
   signal?.addEventListener('abort', stop);
 
-  const lane = async (first: native.Turn): Promise<void> => {
-    for (let turn: native.Turn | undefined | null = first; turn; ) turn = await deliver(turn).completeAfter(work);
+  const lane = async (pending: native.PendingTurn | undefined | null): Promise<void> => {
+    while (pending) {
+      // A signal that has waited for the event loop as long as this turn comes first.
+      await setImmediate();
+      const turn = pending.deliver();
+      pending = turn && (await deliver(turn).completeAfter(work));
+    }
   };
   const dispatch = async (): Promise<void> => {
     const next = () => run(() => runner.next(), undefined);

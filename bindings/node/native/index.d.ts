@@ -242,7 +242,7 @@ export declare class Guard {
   /** Acknowledges a claim, records a run as done, or leaves a double barrier. */
   finish(timeoutMs?: number | undefined | null, cancel?: Cancel | undefined | null): Promise<undefined>
   /** Ends a job, and gives the next turn of its lane. A failure has a summary, and may have the number of an error code. */
-  complete(summary?: string | undefined | null, trace?: string | undefined | null, number?: number | undefined | null): Promise<Turn | undefined | null>
+  complete(summary?: string | undefined | null, trace?: string | undefined | null, number?: number | undefined | null): Promise<PendingTurn | undefined | null>
   /** Names the error of the work. A released item keeps it; a finished run counts as failed. */
   setError(error: string): void
   /** Sets how long a claim's item waits after its release. */
@@ -291,6 +291,12 @@ export declare class Partitions {
   partitionOf(key: string | Uint8Array): string
   /** The index of a hash's partition; nothing in a group without a count. */
   indexOfHash(hash: bigint | number): number | null
+}
+
+/** The turn of a job that has yet to start. */
+export declare class PendingTurn {
+  /** Gives nothing if the job must not start any more. */
+  deliver(): Turn | null
 }
 
 /** The picks of one client: they are reported, and their instances read, here. */
@@ -370,7 +376,7 @@ export declare class Runner {
   /** Starts no more turns. */
   stop(): void
   /** Waits for the first turn of a new lane; gives nothing once the loop has ended. */
-  next(): Promise<Turn | undefined | null>
+  next(): Promise<PendingTurn | undefined | null>
 }
 
 /** A job and its times. */

@@ -16,7 +16,7 @@ use crate::errors::{Result, of_node, raise};
 use crate::held::held;
 use crate::options::InstanceDescription;
 use crate::registration::Registration;
-use crate::runner::Turn;
+use crate::runner::PendingTurn;
 use crate::txn::{Put, Transaction};
 use crate::values::{PutResult, TxnResult};
 
@@ -129,7 +129,7 @@ impl Guard {
         summary: Option<String>,
         trace: Option<String>,
         number: Option<u16>,
-    ) -> Result<PromiseRaw<'env, Option<Turn<'env>>>> {
+    ) -> Result<PromiseRaw<'env, Option<PendingTurn>>> {
         let (code, trace) = (
             number.and_then(ErrorCode::from_number),
             trace.unwrap_or_default(),

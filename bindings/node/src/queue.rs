@@ -218,7 +218,7 @@ impl Queue {
         self.run(env, cancel, |queue| async move {
             // An abort can still drop the result, which must not count as a delivery.
             let claim = queue.limits(limits).claim(timeout).await?;
-            Ok(Some(quorate_bridge::Granted::new(claim.undelivered())))
+            Ok(quorate_bridge::Granted::new(claim.undelivered()))
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use napi::bindgen_prelude::{Null, PromiseRaw};
+use napi::bindgen_prelude::PromiseRaw;
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::Error;
@@ -29,11 +29,9 @@ pub struct Turn<'env> {
     pub tenure: Option<Tenure>,
 }
 
-impl IntoJs for Option<Granted> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let Some((guard, subject)) = self.map(Granted::deliver) else {
-            return give(env, Null);
-        };
+impl<'env> Turn<'env> {
+    fn new(env: &'env Env, granted: Granted) -> Result<Self> {
+        let (guard, subject) = granted.deliver();
         let mut turn = Turn {
             guard: Guard::new(env, guard)?,
             item: None,
@@ -46,7 +44,33 @@ impl IntoJs for Option<Granted> {
             Subject::Time(time) => turn.scheduled_ms = Some(unix_milliseconds(time)),
             Subject::Partition(tenure) => turn.tenure = Some(Tenure(tenure)),
         }
-        give(env, turn)
+        Ok(turn)
+    }
+}
+
+impl IntoJs for Granted {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, Turn::new(env, self)?)
+    }
+}
+
+/// The turn of a job that has yet to start.
+#[napi]
+pub struct PendingTurn(Option<Granted>);
+
+#[napi]
+impl PendingTurn {
+    /// Gives nothing if the job must not start any more.
+    #[napi]
+    pub fn deliver<'env>(&mut self, env: &'env Env) -> Result<Option<Turn<'env>>> {
+        let turn = self.0.take().filter(|turn| !turn.is_stale());
+        turn.map(|turn| Turn::new(env, turn)).transpose()
+    }
+}
+
+impl IntoJs for Option<Granted> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, self.map(|turn| PendingTurn(Some(turn))))
     }
 }
 
@@ -70,7 +94,7 @@ impl Runner {
 
     /// Waits for the first turn of a new lane; gives nothing once the loop has ended.
     #[napi]
-    pub fn next<'env>(&self, env: &'env Env) -> Result<PromiseRaw<'env, Option<Turn<'env>>>> {
+    pub fn next<'env>(&self, env: &'env Env) -> Result<PromiseRaw<'env, Option<PendingTurn>>> {
         let runner = Arc::clone(&self.0);
         let next = async move { Ok(runner.next().await?.map(Granted::from)) };
         Deliveries::of(env)?.call(env, None, Ok(next))

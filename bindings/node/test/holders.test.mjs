@@ -16,24 +16,13 @@ const ttlMs = 600_000;
 const isHeld = async (lock) => (await client.range({ prefix: `${lock}/` })).count > 0;
 const untilFree = (lock) => until(async () => !(await isHeld(lock)));
 
-test('closing releases only the guards of the function that closes', async () => {
-  const [own, mine, theirs] = [new Client(member.address), name(), name()];
-  await own.lock(mine, { ttlMs });
-  const guard = await (() => own.lock(theirs, { ttlMs }))();
+test('closing signals a loss, and leaves the release to the program', async () => {
+  const [own, lock] = [new Client(member.address), name()];
+  const guard = await own.lock(lock, { ttlMs });
   await own.close();
-  assert.deepEqual([await isHeld(mine), await isHeld(theirs), guard.isLost], [false, true, true]);
+  assert.deepEqual([await isHeld(lock), guard.isLost], [true, true]);
   await assert.rejects(guard.unlock(), { code: 'lock_lost' });
-  await untilFree(theirs);
-});
-
-test('a later close releases the guards of its own caller', async () => {
-  const [own, mine, theirs] = [new Client(member.address), name(), name()];
-  await own.lock(mine, { ttlMs });
-  await (() => own.lock(theirs, { ttlMs }))();
-  await (() => own.close())();
-  assert.deepEqual([await isHeld(mine), await isHeld(theirs)], [true, true]);
-  await own.close();
-  assert.deepEqual([await isHeld(mine), await isHeld(theirs)], [false, true]);
+  await untilFree(lock);
 });
 
 test('the garbage collector does not release a guard in doubt', async () => {

@@ -60,6 +60,12 @@ impl PendingTurn {
 
 #[pymethods]
 impl PendingTurn {
+    /// Drops the turn if its job must not start any more, and says so.
+    fn drop_if_stale(&self) -> PyResult<bool> {
+        let mut turn = self.0.get().map_err(|error| raise(&error))?.lock();
+        Ok(turn.take_if(|turn| turn.is_stale()).is_some())
+    }
+
     /// The guard, with its item, its scheduled time, its tenure or `None`.
     fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
         let turn = self.0.get().map_err(|error| raise(&error))?.lock().take();

@@ -41,23 +41,24 @@ def test_closing_elsewhere_signals_the_loss_and_releases_after_the_block(server,
     until_free(client, name)
 
 
-def test_closing_by_the_owner_releases_at_once_and_in_silence(server, client, name):
+def test_a_block_keeps_its_lock_after_a_close_until_it_ends(server, client, name):
     holder = Client(server.client)
-    with holder.lock(name, ttl=600):
+    with pytest.raises(LockLostError), holder.lock(name, ttl=600):
         holder.close()
-        assert keys(client, name) == 0
+        assert keys(client, name) == 1
+    until_free(client, name)
 
 
 def test_a_guard_in_doubt_expires(server, client, name):
     holder = Client(server.client)
     holder.lock(name, ttl=3).acquire()
-    in_thread(holder.close)
+    holder.close()
     until_free(client, name)
 
 
-def test_the_end_of_the_acquiring_thread_gives_the_closer_no_right(server, client, name):
+def test_closing_releases_no_bare_guard(server, client, name):
     holder = Client(server.client)
-    in_thread(lambda: holder.lock(name, ttl=600).acquire())
+    holder.lock(name, ttl=600).acquire()
     holder.close()
     assert keys(client, name) == 1
 

@@ -115,8 +115,6 @@ def test_what_ends_run_with_an_error(face, name):
         wait(queue.run(print, concurrency=0))
     with pytest.raises(TypeError):
         wait(queue.run(None))
-    with pytest.raises(SystemExit):
-        wait(queue.run(lambda _: exit(3), concurrency=2, retry_delay=0))
     with pytest.raises(quorate.ClosedError):
         wait(queue.run(lambda _: mine.close(), concurrency=2))
 

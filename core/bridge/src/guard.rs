@@ -20,6 +20,12 @@ impl Granted {
         Self(guard.into(), None)
     }
 
+    /// Whether its job must not start; see [`Job::is_stale`].
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        self.1.as_ref().is_some_and(Job::is_stale)
+    }
+
     /// The guard for the program, and its item, time or partition.
     #[must_use]
     pub fn deliver(self) -> (Guard, Subject) {

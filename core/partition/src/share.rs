@@ -123,6 +123,14 @@ impl Share {
         }
     }
 
+    /// A claim has found its name removed. The plan will drop it, unless it is added again.
+    pub fn unlisted(&mut self, name: &str, now: Duration) {
+        if let Some(entry) = self.entries.get_mut(name) {
+            let at = now + FIRST_BACKOFF;
+            entry.state = State::Due { at };
+        }
+    }
+
     /// The work on a partition has ended.
     pub fn ended(&mut self, name: &str, ending: Ending, now: Duration) {
         let Some(entry) = self.entries.get_mut(name) else {

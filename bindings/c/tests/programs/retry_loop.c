@@ -14,16 +14,12 @@ static void tries_each_instance_once(quorate_client_t *client, const char *name,
     CHECK(made <= count);
     options.exclude_count = made;
     OK(quorate_pick(client, name, &options, &picks[made], &error));
-    if (made > 0 && !quorate_may_retry(client, name)) break;
+    if (made > 0 && !quorate_pick_may_retry(picks[made])) break;
     tried[made] = quorate_pick_id(picks[made]);
     OK(quorate_pick_report(picks[made++], QUORATE_OUTCOME_CONNECT_FAIL, -1, -1, &error));
   } while (quorate_pick_should_retry(picks[made - 1], QUORATE_OUTCOME_CONNECT_FAIL, made, 0, true));
   CHECK(made == count);
-
-  /* A program that asks before it picks may return to an instance. */
-  quorate_pick_free(&picks[made]);
-  OK(quorate_pick(client, name, &options, &picks[made], &error));
-  OK(quorate_pick_report(picks[made], QUORATE_OUTCOME_FAIL, -1, -1, &error));
+  /* The budget alone would allow another. */
   CHECK(quorate_may_retry(client, name));
   for (size_t i = 0; i <= made; i++) quorate_pick_free(&picks[i]);
 }

@@ -214,6 +214,7 @@ class Lease:
 
 @final
 class PendingTurn:
+    def drop_if_stale(self) -> bool: ...
     def deliver(self) -> tuple[Guard, Any]:
         """The guard, with its ``QueueItem``, its time in Unix seconds, or its ``Tenure``."""
 

@@ -114,7 +114,7 @@ class Threads(_Lanes[Guard]):
             turn.deliver()[0].complete("not_started", _described(error)).wait()
 
     def _work(self, turn: _quorate.PendingTurn | None) -> None:
-        while turn:
+        while turn and not turn.drop_if_stale():
             guard = self._make(*turn.deliver())
             result, error = None, None
             try:
@@ -151,7 +151,7 @@ class Tasks(_Lanes[AsyncGuard]):
 
     async def _work(self, turn: _quorate.PendingTurn | None) -> None:
         with self._stopping_at_error():
-            while turn:
+            while turn and not turn.drop_if_stale():
                 guard = await self._make(*turn.deliver()).__aenter__()
                 result, error = None, None
                 try:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
@@ -12,6 +11,7 @@ from functools import wraps
 from typing import Any
 
 from quorate import _exit, _green, _quorate
+from quorate._deferred import socket
 
 #: Seconds for which uvicorn keeps its port after a registered worker's stop. Callers learn the next owners meanwhile.
 _NOTICE = 1.0

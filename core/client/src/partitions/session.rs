@@ -321,11 +321,10 @@ impl Session {
             let key = worker.group.key(keys::OWNERS, name);
             let put = Op::put_with(&*key, &*worker.id, PutOptions::new().lease(lease));
             let checkpoint = Op::get(worker.group.key(keys::CHECKPOINTS, name));
-            Op::txn(
-                Txn::new()
-                    .when([Compare::missing(key)])
-                    .then([put, checkpoint]),
-            )
+            let is_named = worker.group.count.is_none();
+            let is_listed = is_named.then(|| Compare::exists(worker.group.key(keys::NAMES, name)));
+            let claim = Txn::new().when([Compare::missing(&*key)]).when(is_listed);
+            Op::txn(claim.then([put, checkpoint]).otherwise([Op::get(key)]))
         };
         let is_new_record = self.record != known.record;
         let txn = Txn::new()
@@ -347,11 +346,15 @@ impl Session {
         }
         self.released(&batch.releases);
         for (name, response) in batch.claims.into_iter().zip(result.responses) {
-            match response {
-                OpResult::Txn(claim) if claim.succeeded => {
-                    self.begin(name, result.revision, claim.responses)?;
-                }
-                _ => self.share.claimed(&name, None, self.now()),
+            let OpResult::Txn(claim) = response else {
+                continue;
+            };
+            if claim.succeeded {
+                self.begin(name, result.revision, claim.responses)?;
+            } else if claim.responses.into_iter().find_map(found).is_some() {
+                self.share.claimed(&name, None, self.now());
+            } else {
+                self.share.unlisted(&name, self.now());
             }
         }
         Ok(true)

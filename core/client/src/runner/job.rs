@@ -50,7 +50,12 @@ pub struct Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&printable(&self.summary, MAX_LOGGED))?;
-        for line in self.trace.lines() {
+        let frames = self.trace.strip_prefix(&self.summary);
+        for line in frames
+            .unwrap_or(&self.trace)
+            .trim_start_matches('\n')
+            .lines()
+        {
             f.write_str("\n    ")?;
             f.write_str(&printable(&line.replace('\t', "    "), MAX_LOGGED))?;
         }
@@ -102,6 +107,13 @@ impl<G: Guard> Job<G> {
         let watchdog = shared.clone().abandon(guard.downgrade(), place, abandoned);
         shared.client.inner.runtime.spawn(watchdog);
         job
+    }
+
+    /// Whether the loop was stopped, or the guard lost, since the turn was handed out. A lane that was kept from
+    /// running meanwhile, such as by a blocked event loop, drops such a turn.
+    #[must_use]
+    pub fn is_stale(&self) -> bool {
+        self.shared.stopped.is_cancelled() || self.fence.hold.standing() != Standing::Held
     }
 
     /// Ends the guard as the outcome says, and waits for the lane's next turn. `None` ends the lane.

@@ -61,7 +61,7 @@ impl<G: Guard> Runner<G> {
         T: Deref<Target = LockGuard> + Into<LockGuard>,
     {
         let mut turn = Some(first);
-        while let Some(Turn { guard, job }) = turn {
+        while let Some(Turn { guard, job }) = turn.filter(|turn| !turn.job.is_stale()) {
             let guard = deliver(guard);
             let working = AssertUnwindSafe(work(&guard)).catch_unwind();
             let outcome = match job.abandoned.run_until_cancelled(working).await {

@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * One call of the {@code run} of an election, a queue, a schedule or a group of partitions.
  *
- * <p>The core starts the lanes, and decides what a job's end does; a lane holds no thread.
- * The blocking, asynchronous and suspending forms differ only in their {@link Starter}.
+ * <p>The core starts the lanes, and decides what a job's end does; a lane holds no thread. The
+ * blocking, asynchronous and suspending forms differ only in their {@link Starter}.
  */
 final class JobLoop<G extends Guard> {
   /** Starts a job, and returns its end. {@code lost} completes if the job should be cancelled. */

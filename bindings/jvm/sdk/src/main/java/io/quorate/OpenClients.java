@@ -63,7 +63,9 @@ final class OpenClients {
     Stream<CompletableFuture<?>> closes =
         clients.stream().map(client -> Pending.of(client::beginExit).start().done());
     Stream<CompletableFuture<?>> loops =
-        LOOPS.entrySet().stream().filter(loop -> clients.contains(loop.getValue())).map(Map.Entry::getKey);
+        LOOPS.entrySet().stream()
+            .filter(loop -> clients.contains(loop.getValue()))
+            .map(Map.Entry::getKey);
     try {
       CompletableFuture.allOf(Stream.concat(closes, loops).toArray(CompletableFuture<?>[]::new))
           .get(1, TimeUnit.SECONDS);

@@ -1,7 +1,6 @@
 package io.quorate;
 
 import io.quorate.internal.RawClient;
-import io.quorate.internal.RawGuard;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.time.Instant;

@@ -39,7 +39,6 @@ internal suspend fun Pending<*>.releasing(): Unit = withContext(NonCancellable) 
  * closes without blocking the coroutine's thread, also if the coroutine is cancelled.
  */
 public suspend fun <T : AutoCloseable, R> T.awaitUse(block: suspend (T) -> R): R {
-  if (this is Guard) workers.addCoroutine()
   val result = runCatching { block(this) }
   val closed = withContext(NonCancellable) { withContext(Dispatchers.IO) { runCatching(::close) } }
   closed.onFailure { failure -> result.exceptionOrNull()?.addSuppressed(failure) ?: throw failure }

@@ -4,39 +4,37 @@
 package io.quorate
 
 import java.time.Duration
-import java.util.concurrent.CompletableFuture
+import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
+import kotlinx.coroutines.SupervisorJob
 import kotlinx.coroutines.async
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.future.asCompletableFuture
 import kotlinx.coroutines.future.await
-import kotlinx.coroutines.isActive
-import kotlinx.coroutines.supervisorScope
 import kotlinx.coroutines.withContext
 
-/** Runs each job as a child coroutine, and returns only when all their guards are ended. */
-private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Unit): Unit =
-    supervisorScope {
-      ensureActive()
-      val ended =
-          loop.start { guard, lost ->
-            val result = CompletableFuture<Unit>()
-            val child = async { job(guard) }
-            lost.thenRun { child.cancel() }
-            child.invokeOnCompletion { failure ->
-              if (!isActive) loop.cancel()
-              if (failure == null) result.complete(Unit) else result.completeExceptionally(failure)
-            }
-            result
-          }
-      try {
-        // A copy, because a cancelled `await` cancels its future.
-        val failure: Throwable? = ended.copy().await()
-        if (failure != null) throw failure
-      } finally {
-        loop.stop()
-        withContext(NonCancellable) { ended.await() }
+/** Runs each job as a coroutine, and returns only when all their guards are ended. */
+private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Unit) {
+  currentCoroutineContext().ensureActive()
+  // A parent would wait for abandoned jobs.
+  val jobs = CoroutineScope(currentCoroutineContext() + SupervisorJob())
+  val ended =
+      loop.start { guard, lost ->
+        val child = jobs.async { job(guard) }
+        lost.thenRun { child.cancel() }
+        child.asCompletableFuture()
       }
-    }
+  try {
+    // A copy, because a cancelled `await` cancels its future.
+    ended.copy().await()?.let { failure -> throw failure }
+  } finally {
+    loop.cancel()
+    jobs.cancel()
+    withContext(NonCancellable) { ended.await() }
+  }
+}
 
 /**
  * The suspending form of [Election.runAsLeader]. A loss cancels [job], and so does cancelling this.

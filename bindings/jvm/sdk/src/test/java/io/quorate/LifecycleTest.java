@@ -97,27 +97,17 @@ class LifecycleTest {
     assertInstanceOf(ClosedException.class, failureOf(blocked));
     assertEquals(Optional.empty(), event.join());
     assertInstanceOf(ClosedException.class, failureOf(client.getAsync(name)));
-    guard.close();
+    assertThrows(LockLostException.class, guard::close);
   }
 
   @Test
-  void closingReleasesOnlyTheClosersGuards() {
+  void closingLeavesTheReleaseToTheProgram() {
     QuorateClient closed = TestServer.shared().client();
-    LockGuard busy = closed.lock(name + "/busy").ttl(TTL).acquire();
-    LockGuard own =
-        CompletableFuture.supplyAsync(
-                () -> {
-                  LockGuard guard = closed.lock(name + "/own").ttl(TTL).acquireAsync().join();
-                  closed.close();
-                  return guard;
-                },
-                Native.EXECUTOR)
-            .join();
-    assertTrue(busy.isLost());
-    assertEquals(0, client.range(name + "/own/").count());
-    assertEquals(1, client.range(name + "/busy/").count());
-    assertThrows(LockLostException.class, own::close);
-    assertThrows(LockLostException.class, busy::close);
+    LockGuard guard = closed.lock(name).ttl(TTL).acquire();
+    closed.close();
+    assertTrue(guard.isLost());
+    assertEquals(1, client.range(name + "/").count());
+    assertThrows(LockLostException.class, guard::close);
     eventually(() -> client.range(name + "/").count() == 0);
   }
 
@@ -179,46 +169,14 @@ class LifecycleTest {
     assertFalse(watch.iterator().hasNext());
   }
 
-  /** Takes two locks and returns from {@code main} without closing anything. */
+  /** Registers, takes a lock, and returns from {@code main} without closing anything. */
   static final class Program {
     public static void main(String[] args) {
       ClientBuilder builder = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL);
       QuorateClient closed = builder.build();
-      closed.discover(args[1]); // Opens a session, which is logged at debug level.
-      closed.lock(args[1] + "/closed").ttl(TTL).acquire();
-      builder.closeOnExit(false).build().lock(args[1] + "/kept").ttl(TTL).acquire();
-    }
-  }
-
-  /** Exits while another thread holds a lock too. */
-  static final class Exiting {
-    public static void main(String[] args) throws InterruptedException {
-      QuorateClient client = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL).build();
-      client.lock(args[1] + "/busy").ttl(TTL).acquire();
-      Thread exiting =
-          new Thread(
-              () -> {
-                client.lock(args[1] + "/own").ttl(TTL).acquire();
-                System.exit(0);
-              });
-      exiting.start();
-      exiting.join();
-    }
-  }
-
-  /** Takes a lock for a worker that never uses the guard, and is stopped after main has ended. */
-  static final class Delegating {
-    public static void main(String[] args) {
-      QuorateClient client = QuorateClient.builder().endpoints(args[0]).requestTimeout(TTL).build();
-      client.lock(args[1]).ttl(TTL).acquire();
-      new Thread(new CompletableFuture<Void>()::join).start();
-      Thread main = Thread.currentThread();
-      Runnable stop =
-          () -> {
-            eventually(() -> !main.isAlive());
-            System.exit(0);
-          };
-      new Thread(stop).start();
+      closed.register(args[1], "127.0.0.1:1"); // Opens a session, which is logged at debug level.
+      closed.lock(args[1]).ttl(TTL).acquire();
+      builder.closeOnExit(false).build().register(args[1], "127.0.0.1:2");
     }
   }
 
@@ -279,19 +237,6 @@ class LifecycleTest {
   }
 
   @Test
-  void anExitReleasesNoLockOfARunningThread() throws Exception {
-    run(Exiting.class, "-ea");
-    eventually(() -> client.range(name + "/own/").count() == 0);
-    assertEquals(1, client.range(name + "/busy/").count());
-  }
-
-  @Test
-  void anExitReleasesNoLockThatMainHasPassedOn() throws Exception {
-    run(Delegating.class, "-ea");
-    assertEquals(1, client.range(name + "/").count());
-  }
-
-  @Test
   void anExitInterruptsAJobAndThenReleasesItsGuard() throws Exception {
     String log = run(Leading.class, "-ea");
     assertTrue(log.contains("the loop has returned"), log);
@@ -302,7 +247,9 @@ class LifecycleTest {
   void theJvmExitsByItselfAndClosesItsClients() throws Exception {
     String log = run(Program.class, "-Dorg.slf4j.simpleLogger.log.io.quorate=debug");
     assertTrue(log.contains("DEBUG io.quorate.engine."), log);
-    eventually(() -> client.range(name + "/closed/").count() == 0);
-    assertEquals(1, client.range(name + "/kept/").count());
+    assertFalse(
+        client.discover(name).instances().stream().anyMatch(i -> i.address().endsWith(":1")));
+    // Other threads run during an exit, so the lock waits for its TTL.
+    assertEquals(1, client.range(name + "/").count());
   }
 }

@@ -50,10 +50,11 @@ class PickTest {
     client.discover("two");
     Call untried = new Call().exclude(instances.get(0).id()).exclude(instances.get(1).id());
     try (Pick repeat = client.pick("two", untried)) {
-      assertFalse(client.mayRetry("two"));
+      assertFalse(repeat.mayRetry());
     }
-    client.pick("two", untried).report(Outcome.OK);
-    assertTrue(client.mayRetry("two"));
+    try (Pick other = client.pick("two", new Call().exclude(instances.get(0).id()))) {
+      assertTrue(other.mayRetry());
+    }
   }
 
   @Test
