@@ -163,6 +163,22 @@ def test_names_are_added_and_removed(workers):
     assert (added.index, added.checkpoint, group.partition_of("us")) == (None, None, "us")
 
 
+def test_a_name_that_is_added_again_at_once_is_a_new_partition(workers, client, name):
+    group, seen = client.partitions(name), SimpleQueue()
+
+    async def job(partition):
+        seen.put(partition)
+        await result(partition.wait_stopping())
+
+    group.add("eu")
+    workers.run(workers.group(), job)
+    wait((removed := seen.get(timeout=TIMEOUT)).save("7"))
+    group.remove("eu")
+    group.add("eu")
+    added = seen.get(timeout=TIMEOUT)
+    assert removed.stopping and added.token > removed.token and added.checkpoint is None
+
+
 def test_a_job_that_ignores_the_handover_loses_its_guard(workers):
     group, events = workers.group(count=1, handover_timeout=0.3, ttl=2), SimpleQueue()
 

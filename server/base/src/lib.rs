@@ -1,7 +1,7 @@
 //! The parts that the server and the command line share. None of them holds a member's state.
 //!
 //! - `service_error`: why a request failed; `status`: the same in gRPC; `failure`: why a process ends;
-//! - `printable`, `readable`: text, times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
+//! - `readable`: times and sizes for people; `*_json`, `instance_event`: shared JSON documents;
 //! - `address`, `dial`, `peer_client`, `cluster_identity`: outgoing connections; `certificate`, `revocation`: their checks;
 //! - `probe`: health checks of persistent instances; `receivers`: where alerts go; `resolver`: a DNS client;
 //! - `authority`: the certificate authority of `--secure`; `replacement`: how a file is rewritten;

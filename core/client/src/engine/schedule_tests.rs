@@ -258,6 +258,22 @@ fn a_clock_that_was_a_year_ahead_does_not_stop_the_job() {
 }
 
 #[test]
+fn a_run_by_a_fast_clock_completes_only_its_own_time() {
+    let mut world = World::default();
+    let mut fast = world.start("1m", 5 * MINUTE, false);
+    fast.skew = 3 * MINUTE;
+    let mut right = world.start("1m", 5 * MINUTE, false);
+    world.at(1, [&mut right]);
+    world.at(1, [&mut fast]);
+    world.kill(&fast);
+    world.done.retain(|time| *time > 0);
+    for minute in 1..=4 {
+        world.at(minute * MINUTE, [&mut right]);
+    }
+    assert_eq!(world.done, [3, 1, 2, 4].map(|minute| minute * MINUTE));
+}
+
+#[test]
 fn a_replica_notices_a_history_in_its_future_and_goes_on_once_that_is_deleted() {
     let mut world = World::default();
     let [mut wrong, mut right] = [(); 2].map(|()| world.start("1m", MINUTE, false));
