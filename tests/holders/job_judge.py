@@ -98,8 +98,10 @@ class JobRecord(Record):
         ready = max(self.time(name, "ready", "exit") for name in self.starts)
 
         def steps(jobs, begun, since):
-            later = (job for job in jobs if job.begin.time > begun)
-            return [step for job in later for step in select(job.lines, "step") if step.time > since]
+            later = [job for job in jobs if job.begin.time > begun]
+            # A successor that hangs too makes no step.
+            hung = [job.begin for job in later if job.act == "hang" and job.begin.time > since - SLACK]
+            return hung + [step for job in later for step in select(job.lines, "step") if step.time > since]
 
         for job in filter(lambda job: job.act, self.jobs):
             since, peers = self.ended_at(job), self.subjects[job.subject] if is_group else self.jobs
@@ -221,7 +223,11 @@ def disorderly_stops(record):
         returned, deadline = record.time(name, "quit", "exit"), max([stop.time, *ends]) + RECOVERY
         lines = select(record.events[name], "quit", "exit")
         outcomes = {"ok", "0", *TERMINATED}
-        if record.scenario.loop == "election" and not record.exits_in_handler(name):
+        # A leader that has blocked its event loop may return its result before the signal is handled.
+        has_result = record.starts[name].detail in ("node", "asyncio") and any(
+            job.act == "block" and not job.is_lost for job in record.of(name)
+        )
+        if record.scenario.loop == "election" and not record.exits_in_handler(name) and not has_result:
             outcomes = {"cancelled", "0"} if is_c else {"cancelled", *TERMINATED}
         if (
             record.time(name, "exit") == inf

@@ -90,6 +90,7 @@ def test_work_resumes_after_a_job_is_abandoned():
     assert not broken("partitions", *hung("0"), *job("a", "0", 19), **HOLD)
     assert broken("partitions", *hung("0"), *job("a", "0", 21), **HOLD) == {"work does not resume"}
     assert broken("partitions", *hung("0"), *job("a", "1", 19), **HOLD) == {"work does not resume"}
+    assert not broken("partitions", *hung("0"), *hung("0", 15.3), *job("a", "0", 21), **HOLD)
     assert not broken("partitions", *hung("0"), *job("a", "0", 21), "17 all 0 freeze", "20 all 0 heal", **HOLD)
 
 
@@ -147,6 +148,13 @@ def test_sigterm_stops_a_leader_and_then_its_process():
     assert election(code=0) == {"a worker does not stop in order"}
     assert election(successor=13.5) >= {"jobs overlap"}
     assert election(successor=22) == {"work does not resume"}
+
+
+@pytest.mark.parametrize(("language", "rules"), [("node", set()), ("python", {"a worker does not stop in order"})])
+def test_a_leader_that_blocks_its_event_loop_may_return_its_result(language, rules):
+    lines = *job("a", "leader", 10, 0, "block", None), "15 a leader@10 done", *job("b", "leader", 16)
+    first, second = worker("a", language, stop=10.5, end=15), worker("b", "c", outcome="cancelled")
+    assert broken("election", *lines, a=first, b=second) == rules
 
 
 @pytest.mark.parametrize(("outcome", "rules"), [("Abort: no input", set()), ("ok", {"a worker does not fail"})])
