@@ -270,7 +270,7 @@ mod tests {
             let timetable = Timetable::parse(&format!("{seconds}0 0 {day} * {weekday}"), "").unwrap();
             let (from, to) = (at("2027-01-01T00:00Z"), at("2028-01-01T00:00Z"));
             let is_due = |time: &i64| {
-                let date = Timestamp::from_millisecond(*time).unwrap().to_zoned(TimeZone::UTC);
+                let date = Timestamp::from_millisecond(*time).unwrap().to_zoned_datetime(TimeZone::UTC);
                 let matches = (days.contains(&date.day()), weekdays.contains(&date.weekday().to_sunday_zero_offset()));
                 match day.starts_with('*') || weekday.starts_with('*') {
                     true => matches.0 && matches.1,

@@ -10,7 +10,7 @@ import { type Duration, known } from '../options.js';
 
 /** The options of each run. */
 export interface CronOptions extends Limited {
-  /** Milliseconds after a replica's death until another one takes over; 10,000 by default. */
+  /** Milliseconds after a replica's death until another one takes over; 60,000 by default. */
   ttlMs?: Duration | undefined;
 }
 
@@ -52,7 +52,7 @@ export function cronOnce<M extends { providers?: unknown[] }>(
   application: string,
   options?: CronOptions,
 ): M {
-  const settings = known(options, ['ttlMs', 'limits']);
+  const { ttlMs = 60_000, limits } = known(options, ['ttlMs', 'limits']);
   const providers = scheduleModule?.providers ?? [];
   const inject = ['lookupSchedulers', 'getCronJob'].map((key) =>
     providers.find((type) => Object(type).prototype?.[key]),
@@ -64,7 +64,7 @@ export function cronOnce<M extends { providers?: unknown[] }>(
     const stop = new AbortController();
     setMaxListeners(0, stop.signal);
     interceptTicks(explorer, registry, async (name, [time, next], work) => {
-      const once = client.once(`${application}/${name}`, time, settings);
+      const once = client.once(`${application}/${name}`, time, { ttlMs, limits });
       const run = await acquire(once, Math.min(next, time + GRACE_MS), stop.signal);
       if (run) await complete(run, work);
     });

@@ -227,7 +227,7 @@ async fn etcdctl_and_we_stand_in_the_same_line() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs etcd: make test-foreign"]
-async fn closing_releases_locks_and_ends_waiting() {
+async fn closing_signals_losses_and_ends_waiting() {
     let etcd = Etcd::start().await;
     let (one, two) = (etcd.client(), etcd.client());
     let guard = one.lock("l").acquire().await.unwrap();
@@ -241,6 +241,11 @@ async fn closing_releases_locks_and_ends_waiting() {
     assert_eq!(in_line(&one, "l").await, 1, "gone when close() returns");
     soon(one.close()).await;
     assert!(guard.is_lost());
-    assert_eq!(in_line(&etcd.client(), "l").await, 0);
-    assert_eq!(guard.unlock().await.unwrap_err().code(), ErrorCode::Closed);
+    let rival = etcd.client();
+    assert_eq!(in_line(&rival, "l").await, 1);
+    assert_eq!(
+        guard.unlock().await.unwrap_err().code(),
+        ErrorCode::LockLost
+    );
+    until_in_line(&rival, "l", 0).await;
 }

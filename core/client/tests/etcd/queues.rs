@@ -132,8 +132,9 @@ async fn redelivery(etcd: &Etcd, client: &Client) {
     let held = claim(&closing.queue("flaky")).await;
     assert_eq!(held.deliveries(), 1);
     closing.close().await;
-    assert_eq!(counts(&queue).await, [1, 0, 0, 0]);
-    assert_eq!(held.ack().await.unwrap_err().code(), ErrorCode::Closed);
+    assert_eq!(counts(&queue).await, [0, 1, 0, 0]);
+    assert_eq!(held.ack().await.unwrap_err().code(), ErrorCode::LockLost);
+    assert_eq!(claim(&queue).await.deliveries(), 2);
 }
 
 async fn conditions(client: &Client) {

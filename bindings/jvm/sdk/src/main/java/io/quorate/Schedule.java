@@ -71,7 +71,7 @@ public final class Schedule {
     return this;
   }
 
-  /** The time after which another replica takes over from a dead one; 10 seconds by default. */
+  /** The time after which another replica takes over from a dead one; 60 seconds by default. */
   public Schedule ttl(Duration ttl) {
     this.ttl = Objects.requireNonNull(ttl, "ttl");
     return this;

@@ -26,7 +26,7 @@ public @interface RunOnce {
   /** The job is {@code SERVICE/name}. The default name is {@code Class.method}. */
   String name() default "";
 
-  /** The time after which another replica takes over from a dead one; 10 s by default. */
+  /** The time after which another replica takes over from a dead one; 60 s by default. */
   String ttl() default "";
 
   /** The time after which a run is interrupted and passes on; without limit by default. */

@@ -21,6 +21,8 @@ final class SpringCron {
     if (fields.length != 6 || fields[5].matches("[*?]")) {
       return String.join(" ", fields);
     }
+    // A schedule takes weekday numbers beside a `?` for Quartz's, but Spring's are cron's.
+    fields[3] = fields[3].replace('?', '*');
     // In Spring, a day must match both of its fields, which the `+` demands.
     fields[5] = "+" + (fields[5].matches(".*[L#].*") ? fields[5] : weekdays(fields[5]));
     return String.join(" ", fields);
