@@ -82,7 +82,8 @@ PICKING: Names = {
         "picked.{}",
         "Pick.{}",
         "Pick.{}",
-        "address id instance state why route subset lane fallback timeout try_timeout attempts retry_on may_retry should_retry",
+        "address id instance state why route subset lane fallback timeout try_timeout attempts retry_on "
+        "may_retry should_retry",
     ),
     "report": ("Pick.report", "Pick.Report Pick.ReportWith"),
     "report_refused": ("Pick.reportRefused", "Pick.ReportRefused"),

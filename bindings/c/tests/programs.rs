@@ -235,8 +235,7 @@ fn exit() {
             let view = client.discover(&name).await.expect("a view");
             assert!(view.instances.is_empty(), "{how}: {view:?}");
             let lock = client.lock(name.as_str()).try_acquire().await;
-            // The work may go on in another thread.
-            if ["thread", "waiting"].contains(&how) {
+            if how == "thread" {
                 assert_eq!(lock.unwrap_err().code(), quorate::ErrorCode::Conflict);
                 return;
             }

@@ -6,6 +6,7 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
+from unittest.mock import Mock
 
 import grpc
 import pytest
@@ -27,6 +28,7 @@ class Held(NamedTuple):
     scripts: queue.SimpleQueue
     ended: threading.Event
     metadata: dict
+    address: str
 
 
 class Holding(Provider):
@@ -36,7 +38,7 @@ class Holding(Provider):
 
     def perform(self, requests, context):
         if (script := next(requests)) == b"hold":
-            attempt = Held(queue.SimpleQueue(), threading.Event(), dict(context.invocation_metadata()))
+            attempt = Held(queue.SimpleQueue(), threading.Event(), dict(context.invocation_metadata()), self.address)
             context.add_callback(lambda: (attempt.ended.set(), attempt.scripts.put("")))
             self.held.put(attempt)
             script = attempt.scripts.get().encode()
@@ -140,13 +142,17 @@ def test_the_copy_has_the_callers_context_and_the_call_has_the_winners_metadata(
 @pytest.mark.parametrize("winner", [0, 1])
 def test_only_a_first_attempt_that_loses_counts_against_its_instance(late, name, winner):
     route = late(hedge=True, balancer=STRICT)
+    pool = route.channel._pool
+    pool.acquire = acquire = Mock(wraps=pool.acquire)
     call = route.start()
     attempts = [route.attempt(), route.attempt()]
+    # On a busy machine, the copy can arrive first.
+    attempts.sort(key=lambda attempt: attempt.address != acquire.call_args_list[0].args[0])
     # The copy has had the time to be overdue too.
     route.pause(0.3)
     attempts[winner].scripts.put("ok")
     assert route.side.finish(call) == ["ok"]
-    connections = route.channel._pool._connections.values()
+    connections = pool._connections.values()
     route.side.until("both are reported", lambda: not any(connection.users for connection in connections))
     assert len({route.side.client.pick(name).address for _ in range(12)}) == 3 - winner
 

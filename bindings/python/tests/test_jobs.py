@@ -82,13 +82,20 @@ asyncio.run(main())
         assert claim.deliveries == 1
 
 
-def test_a_signal_makes_a_leader_resign(client, name, worker):
-    code = 'client.election(name, ttl=600).run(lambda leadership: (say("leading"), leadership.lost.wait()))'
+def test_a_signal_makes_a_leader_resign_and_lets_other_jobs_finish(client, name, worker):
+    code = """
+def lead(leadership):
+    threading.Thread(target=queue.run, args=(lambda _: (say("working"), sys.stdin.read()),)).start()
+    leadership.lost.wait()
+client.election(name + "-chief", ttl=600).run(lead)
+"""
+    (queue := client.queue(name, max_deliveries=1)).put("")
     process = worker(code)
-    assert process.line() == "leading"
+    assert process.line() == "working"
     process.process.send_signal(signal.SIGTERM)
-    process.end()
-    assert client.election(name).leader() is None
+    until("the leader has resigned", lambda: client.election(name + "-chief").leader() is None)
+    assert process.end()[0] == -signal.SIGTERM
+    assert queue.status() == quorate.QueueStatus(0, 0, 0, 0, True)
 
 
 def test_an_error_stays_text_in_the_log(client, name, worker):

@@ -147,6 +147,9 @@ int main(int argc, char **argv) {
     pthread_join(thread, NULL);
   }
   if (strcmp(how, "waiting") == 0) {
+    /* The exit may or may not find that thread still running. */
+    quorate_lock_release_at_close(held);
+    quorate_leadership_release_at_close(leads);
     CHECK(pthread_create(&thread, NULL, stand_in_line, name) == 0);
   }
   if (strcmp(how, "join") == 0) {

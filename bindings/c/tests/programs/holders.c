@@ -35,10 +35,12 @@ static void outlasts_its_loss(quorate_lock_t *lock) {
 }
 
 static void *close_with_own_lock(void *client) {
-  quorate_lock_t *own = acquire(client, "own");
+  quorate_lock_t *own = acquire(client, "own"), *unmarked = acquire(client, "unmarked");
+  quorate_lock_release_at_close(own);
   OK(quorate_client_close(client, SOON, NULL, &error));
   CHECK(!is_held("own"));
   quorate_lock_free(&own);
+  outlasts_its_loss(unmarked);
   return NULL;
 }
 

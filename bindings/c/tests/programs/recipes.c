@@ -59,7 +59,7 @@ static void fenced_operations(void) {
   OK(quorate_leadership_resign(leads, SOON, NULL, &error));
   FAILS(QUORATE_LOCK_LOST, quorate_leadership_txn(leads, txn, SOON, NULL, &done, &error));
   INVALID(quorate_leadership_txn(leads, NULL, SOON, NULL, &done, &error));
-  INVALID(quorate_lock_txn((quorate_lock_t *)leads, txn, SOON, NULL, &done, &error));
+  INVALID(quorate_lock_txn((quorate_lock_t *)txn, txn, SOON, NULL, &done, &error));
 
   quorate_put_result_t *stale = written;
   INVALID(quorate_lock_put(NULL, TEXT("k"), TEXT("v"), NULL, SOON, NULL, &stale, &error));

@@ -248,11 +248,13 @@ class Attempt:
         self.waits_for_caller = False
 
     def responded(self, status: int, headers: Mapping[str, str]) -> None:
-        self._status, self.head = status, (status, headers)
+        self.head = status, headers
         self._latency = time.monotonic() - self._began
         # Both headers only qualify an error, and the libraries are slow to find that one is absent.
         headers = headers if status >= 400 else {}
         self.verdict = _http.of_status(status, headers.get("retry-after"), _http.REFUSED in headers)
+        # Last, because the winner's thread may `fail` this attempt at any moment, and reads the verdict of a status.
+        self._status = status
 
     def finish(self) -> None:
         """Reports the response, with the latency of its head."""

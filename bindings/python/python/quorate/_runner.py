@@ -181,5 +181,6 @@ def _is_cancellation(error: BaseException | None) -> bool:
 
 def _pass_on(number: int) -> None:
     """A program that has other tasks beside ``run`` must still end at the signal."""
+    then = _pass_on if _stopping.other_threads_work() else _stopping.send_signal
     with suppress(RuntimeError):
-        asyncio.get_running_loop().call_later(_LINGER, _stopping.send_signal, number)
+        asyncio.get_running_loop().call_later(_LINGER, then, number)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from functools import wraps
@@ -12,6 +13,7 @@ from typing import Any
 
 from quorate import _exit, _green, _quorate
 from quorate._deferred import socket
+from quorate._scope import POLL_INTERVAL
 
 #: Seconds for which uvicorn keeps its port after a registered worker's stop. Callers learn the next owners meanwhile.
 _NOTICE = 1.0
@@ -48,7 +50,15 @@ def _stop_all() -> None:
         runner.stop()
 
 
+def other_threads_work() -> bool:
+    """Whether a ``run`` on another thread still has jobs in hand, which the signal must not end."""
+    _stop_all()
+    return not all(_runners.copy().values())
+
+
 def send_signal(number: int) -> None:
+    while other_threads_work():
+        time.sleep(POLL_INTERVAL)
     _exit.before_signal(number, ends_init=True)
     signal.raise_signal(number)
 

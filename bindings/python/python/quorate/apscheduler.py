@@ -50,7 +50,7 @@ class Executor(base.BaseExecutor):  # type: ignore[misc]
     ``ttl``: seconds after which another replica takes over from one that died.
     """
 
-    def __init__(self, client: Client | AsyncClient, name: str, *, ttl: Duration = 10.0, max_workers: int = 10) -> None:
+    def __init__(self, client: Client | AsyncClient, name: str, *, ttl: Duration = 60.0, max_workers: int = 10) -> None:
         super().__init__()
         self._core, self._name, self._ttl, self._max_workers = client._core, name, ttl, max_workers
         self._stopping = threading.Event()

@@ -3,7 +3,7 @@
 //! Every write compares the mod revision of the worker's key. After a request with an unknown outcome, the session
 //! writes that key again and reads the owners, so a late claim can never leave an owner key that it does not know.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +59,8 @@ pub(super) struct Session {
     share: Share,
     /// The partitions whose owner key is not released yet.
     tenures: HashMap<String, (Tenure, DropGuard)>,
+    /// The partitions whose work was asked to stop because their name was removed.
+    removed: HashSet<String>,
     reporter: mpsc::UnboundedSender<Report>,
     /// Has at most two for each tenure.
     reports: mpsc::UnboundedReceiver<Report>,
@@ -88,6 +90,7 @@ impl Session {
             supervision,
             share: Share::default(),
             tenures: HashMap::new(),
+            removed: HashSet::new(),
             reporter,
             reports,
             is_unsure: false,
@@ -239,11 +242,12 @@ impl Session {
     }
 
     /// The plan may never show a removal, if the name is added again at once.
-    fn removed(&self, kind: EventKind, name: &str, revision: i64) {
+    fn removed(&mut self, kind: EventKind, name: &str, revision: i64) {
         if let Some((tenure, _)) = self.tenures.get(name)
             && kind == EventKind::Delete
             && tenure.token() < revision
         {
+            self.removed.insert(name.to_owned());
             tenure.ask_to_stop();
         }
     }
@@ -273,6 +277,11 @@ impl Session {
             Report::Slow(_) => {}
             Report::Ended(name, ending) => {
                 self.record.slow.retain(|slow| *slow != name);
+                // A plan without the name may be on its way, and would stop a partition that is claimed again at once.
+                let ending = match self.removed.remove(&name) {
+                    true => Ending::Returned,
+                    false => ending,
+                };
                 self.share.ended(&name, ending, self.now());
             }
         }
@@ -311,6 +320,7 @@ impl Session {
         for (name, _) in releases {
             self.share.released(name);
             self.tenures.remove(name);
+            self.removed.remove(name);
         }
     }
 

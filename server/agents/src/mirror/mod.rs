@@ -66,12 +66,14 @@ pub struct MirrorArguments {
     /// Exit when the destination has everything that the source had at the start
     #[arg(long)]
     once: bool,
-    /// If the destination is a demoted primary with writes that the source lacks, discard them. The keys that they
-    /// changed are written again in the source, with the same values
+    /// Discard a demoted primary's writes that the source lacks
+    ///
+    /// That primary is the destination. The keys that those writes changed are written again in the source, with the same values.
     #[arg(long, conflicts_with = "verify")]
     discard_writes: bool,
-    /// Make a copy that never replaces the source, as for a drill: its promotion does not demote the source, and it takes
-    /// over neither the region and its links nor the edge nodes
+    /// Make a copy that never replaces the source, as for a drill
+    ///
+    /// Its promotion does not demote the source, and it takes over neither the region and its links nor the edge nodes.
     #[arg(long, conflicts_with = "verify")]
     data_only: bool,
     /// Copy a source that has authentication into a destination that has none
