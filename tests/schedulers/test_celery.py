@@ -107,8 +107,10 @@ def test_a_leader_that_was_replaced_sends_nothing(server, beats):
     first, second = beats.start(), beats.start()
     beats.tick(first)
     with quorate.Client() as client:
-        client.delete(client.election("shop/celery-beat/leader").leader().key)
-    assert beats.tick(first, hours=2) == []
+        election = client.election("shop/celery-beat/leader")
+        client.delete(election.leader().key)
+        with election.campaign("successor"):
+            assert beats.tick(first, hours=2) == []
     assert beats.tick(second) == beats.tick(first) == [1]
 
 
