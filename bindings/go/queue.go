@@ -6,18 +6,22 @@ package quorate
 import "C"
 
 import (
+	"cmp"
 	"context"
 	"runtime"
 	"time"
+
+	"quorate.io/quorate/internal/callcontext"
 )
 
 // QueueOptions are a work queue's settings. All but TTL and Limits are stored with the queue: a
-// zero field follows the stored value, and calls fail with [ErrConflict] if another value is stored.
+// zero field follows the stored value. Another MaxDeliveries replaces it, and other conditions make
+// calls fail with [ErrConflict].
 // A queue with conditions hands out items once any of them has been met.
 type QueueOptions struct {
 	// TTL is how long a claim outlives a consumer that vanishes. The default is 10 s.
 	TTL time.Duration
-	// Priority makes it a priority queue. A new queue is FIFO otherwise.
+	// Priority has no effect, since every queue takes priorities.
 	Priority bool
 	// MaxDeliveries sets an item aside as a dead letter after so many deliveries without an
 	// acknowledgement. The default for a new queue is 10.
@@ -36,7 +40,6 @@ func (o QueueOptions) native(k *call, limits *supervision) *C.quorate_work_queue
 	to := new(C.quorate_work_queue_options_t)
 	C.quorate_work_queue_options_init(to, C.sizeof_quorate_work_queue_options_t)
 	setDuration(&to.ttl_ms, k.ttl(o.TTL))
-	to.priority = flag(o.Priority)
 	if o.MaxDeliveries != 0 {
 		to.max_deliveries = C.int64_t(k.uint32(o.MaxDeliveries, "MaxDeliveries"))
 	}
@@ -82,7 +85,7 @@ func (q *Queue) Name() string { return q.name }
 
 // ItemOptions are the attributes of a new item.
 type ItemOptions struct {
-	// Priority is from 0 to 65,535 in a priority queue. Lower numbers come first.
+	// Priority is from 0 to 65,535. Lower numbers come first.
 	Priority int
 	// Name is for consumers, and for the condition OpensOnItem.
 	Name string
@@ -90,9 +93,18 @@ type ItemOptions struct {
 	IdempotencyKey string
 	// Delay is the time until the item can be delivered.
 	Delay time.Duration
+	// Traceparent is the W3C header of the trace that the item's job continues. The default is that of
+	// the request being served.
+	Traceparent string
 }
 
-func (o ItemOptions) native(k *call) *C.quorate_work_item_options_t {
+// NewItem is an item for [Queue.PutAll].
+type NewItem struct {
+	Value   []byte
+	Options ItemOptions
+}
+
+func (o ItemOptions) native(k *call, traceparent string) *C.quorate_work_item_options_t {
 	to := new(C.quorate_work_item_options_t)
 	C.quorate_work_item_options_init(to, C.sizeof_quorate_work_item_options_t)
 	if o.Priority != 0 {
@@ -101,19 +113,48 @@ func (o ItemOptions) native(k *call) *C.quorate_work_item_options_t {
 	to.name = k.optionalText(o.Name)
 	to.idempotency_key = k.optionalText(o.IdempotencyKey)
 	setDuration(&to.delay_ms, o.Delay)
+	to.traceparent = k.optionalText(cmp.Or(o.Traceparent, traceparent))
 	return to
 }
 
-// Put adds an item of at most 1 MiB, unless its idempotency key was used before. After
-// [ErrUnavailable], [ErrTimeout] or [ErrCancelled] the item may have been added, so repeat the call
-// only with such a key.
-func (q *Queue) Put(ctx context.Context, value []byte, options *ItemOptions) (added bool, err error) {
-	var result C.bool
-	err = q.client.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_work_queue_put(q.handle.in(k), k.bytes(value), size(value), orZero(options).native(k),
-			k.timeout, k.cancel, pin(k, &result), k.err)
+// Put adds an item of at most 1 MiB, and returns its id. If its idempotency key was used before, it
+// adds nothing and the id is empty. After [ErrUnavailable], [ErrTimeout] or [ErrCancelled] the item may
+// have been added, so repeat the call only with such a key.
+func (q *Queue) Put(ctx context.Context, value []byte, options *ItemOptions) (id string, err error) {
+	ids, err := q.PutAll(ctx, []NewItem{{value, orZero(options)}})
+	if err != nil {
+		return "", err
+	}
+	return ids[0], nil
+}
+
+// PutAll adds many items in order, in few requests. It returns for each what [Queue.Put] would.
+func (q *Queue) PutAll(ctx context.Context, items []NewItem) (ids []string, err error) {
+	return q.client.awaitTexts(ctx, func(k *call, list **C.quorate_text_list_t) C.quorate_code_t {
+		native, traceparent := make([]C.quorate_new_work_item_t, len(items)), callcontext.From(ctx).Traceparent
+		for i, item := range items {
+			native[i].value, native[i].value_size = k.bytes(item.Value), size(item.Value)
+			native[i].options = pin(k, item.Options.native(k, traceparent))
+		}
+		first, count := array(k, native)
+		return C.quorate_work_queue_put_all(q.handle.in(k), first, count, k.timeout, k.cancel, list, k.err)
 	})
-	return bool(result), err
+}
+
+// Queues returns the names of the queues that have this prefix, and which the user may read.
+func (c *Client) Queues(ctx context.Context, prefix string) ([]string, error) {
+	return c.awaitTexts(ctx, func(k *call, list **C.quorate_text_list_t) C.quorate_code_t {
+		return C.quorate_work_queues(c.handle.in(k), k.text(prefix), k.timeout, k.cancel, list, k.err)
+	})
+}
+
+func (c *Client) awaitTexts(ctx context.Context, start func(*call, **C.quorate_text_list_t) C.quorate_code_t) ([]string, error) {
+	var list *C.quorate_text_list_t
+	if err := c.await(ctx, func(k *call) C.quorate_code_t { return start(k, pin(k, &list)) }); err != nil {
+		return nil, err
+	}
+	defer C.quorate_text_list_free(&list)
+	return convertAll(list.texts, list.text_count, func(text *C.char) string { return C.GoString(text) }), nil
 }
 
 // Item is an item of a work queue.
@@ -125,10 +166,23 @@ type Item struct {
 	Deliveries int
 	// LastError says why its last delivery has failed, if its consumer has said so or died.
 	LastError string
+	// ID is unique in its queue.
+	ID string
+	// Traceparent is the W3C header of the trace in which it was put. [Queue.Run] continues that trace.
+	Traceparent string
+	// Age is the time since its put, and DueIn the time until its delay ends. Both are zero if unknown.
+	Age, DueIn time.Duration
+	// Holder is the host and process id of its consumer, in a list of claimed items.
+	Holder string
 }
 
 func convertItem(item *C.quorate_work_item_t) Item {
-	return Item{goBytes(item.value, item.value_size), C.GoString(item.name), int(item.priority), int(item.deliveries), C.GoString(item.last_error)}
+	return Item{
+		goBytes(item.value, item.value_size), C.GoString(item.name), int(item.priority), int(item.deliveries), C.GoString(item.last_error),
+		C.GoString(item.id), C.GoString(item.traceparent),
+		time.Duration(max(item.age_ms, 0)) * time.Millisecond, time.Duration(max(item.due_in_ms, 0)) * time.Millisecond,
+		C.GoString(item.holder),
+	}
 }
 
 // Claim is the exclusive right to process an item. If it is released or lost before [Claim.Ack], the
@@ -192,6 +246,26 @@ func (c *Claim) ReleaseWith(ctx context.Context, options *ReleaseOptions) error 
 	})
 }
 
+// Reject sets the item aside as a dead letter now, because no retry can help.
+func (c *Claim) Reject(ctx context.Context, cause error) error {
+	var lastError string
+	if cause != nil {
+		lastError = errorText(cause)
+	}
+	return c.release(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_claim_reject(c.handle.in(k), k.optionalText(lastError), k.timeout, k.cancel, k.err)
+	})
+}
+
+// Postpone returns the item after a delay. This delivery does not count.
+func (c *Claim) Postpone(ctx context.Context, delay time.Duration) error {
+	return c.release(ctx, func(k *call) C.quorate_code_t {
+		var milliseconds C.int64_t
+		k.setOptional(&milliseconds, "the delay", &delay)
+		return C.quorate_claim_postpone(c.handle.in(k), milliseconds, k.timeout, k.cancel, k.err)
+	})
+}
+
 // Release opens a conditional queue, whatever its conditions. It fails with [ErrFailedPrecondition]
 // if the queue has none.
 func (q *Queue) Release(ctx context.Context) error {
@@ -208,6 +282,7 @@ type QueueStatus struct {
 	Waiting int64 // Consumers that wait for an item.
 	Open    bool  // Whether the queue hands out items.
 	Delayed int64 // Items that wait for the end of a delay.
+	Paused bool // Whether it is paused.
 }
 
 // Status reads the queue's counts.
@@ -218,15 +293,21 @@ func (q *Queue) Status(ctx context.Context) (*QueueStatus, error) {
 		return C.quorate_work_queue_status(q.handle.in(k), k.timeout, k.cancel, pin(k, &status), k.err)
 	})
 	return convertOptional(status, func(s *C.quorate_work_queue_status_t) QueueStatus {
-		return QueueStatus{int64(s.ready), int64(s.claimed), int64(s.dead), int64(s.waiting), bool(s.open), int64(s.delayed)}
+		return QueueStatus{int64(s.ready), int64(s.claimed), int64(s.dead), int64(s.waiting), bool(s.open), int64(s.delayed), bool(s.paused)}
 	}), err
 }
 
 // DeadLetters reads the first items that were set aside, up to a limit of 1 to 1,000.
 func (q *Queue) DeadLetters(ctx context.Context, limit int) ([]Item, error) {
+	return q.Items(ctx, "dead", limit)
+}
+
+// Items reads the first items in a state, which is "ready", "claimed", "delayed" or "dead", up to a limit
+// of 1 to 1,000.
+func (q *Queue) Items(ctx context.Context, state string, limit int) ([]Item, error) {
 	var list *C.quorate_work_item_list_t
 	err := q.client.await(ctx, func(k *call) C.quorate_code_t {
-		return C.quorate_work_queue_dead_letters(q.handle.in(k), C.size_t(k.uint32(limit, "the limit")),
+		return C.quorate_work_queue_items(q.handle.in(k), k.text(state), C.size_t(k.uint32(limit, "the limit")),
 			k.timeout, k.cancel, pin(k, &list), k.err)
 	})
 	if err != nil {
@@ -234,6 +315,38 @@ func (q *Queue) DeadLetters(ctx context.Context, limit int) ([]Item, error) {
 	}
 	defer C.quorate_work_item_list_free(&list)
 	return convertAll(list.items, list.item_count, convertItem), nil
+}
+
+// Retry makes a delayed item or a dead letter ready now. It reports whether the queue had the item.
+func (q *Queue) Retry(ctx context.Context, id string) (found bool, err error) {
+	var result C.bool
+	err = q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_retry(q.handle.in(k), k.text(id), k.timeout, k.cancel, pin(k, &result), k.err)
+	})
+	return bool(result), err
+}
+
+// Remove deletes an item in any state. It reports whether the queue had the item.
+func (q *Queue) Remove(ctx context.Context, id string) (found bool, err error) {
+	var result C.bool
+	err = q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_remove(q.handle.in(k), k.text(id), k.timeout, k.cancel, pin(k, &result), k.err)
+	})
+	return bool(result), err
+}
+
+// Pause delivers no item until [Queue.Resume]. Puts and running jobs go on.
+func (q *Queue) Pause(ctx context.Context) error {
+	return q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_pause(q.handle.in(k), k.timeout, k.cancel, k.err)
+	})
+}
+
+// Resume ends a pause.
+func (q *Queue) Resume(ctx context.Context) error {
+	return q.client.await(ctx, func(k *call) C.quorate_code_t {
+		return C.quorate_work_queue_resume(q.handle.in(k), k.timeout, k.cancel, k.err)
+	})
 }
 
 // RequeueDeadLetters moves the dead letters back into the queue, restarts their delivery counts and
@@ -255,8 +368,7 @@ func (q *Queue) Purge(ctx context.Context) (int64, error) {
 	return int64(count), err
 }
 
-// Reset allows new settings. Items stay, a priority queue remains one, and a closed queue stays
-// closed.
+// Reset allows new settings. Items stay, and a closed queue stays closed.
 func (q *Queue) Reset(ctx context.Context) error {
 	return q.client.await(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_work_queue_reset(q.handle.in(k), k.timeout, k.cancel, k.err)

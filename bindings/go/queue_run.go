@@ -9,6 +9,8 @@ import (
 	"context"
 	"time"
 	"unsafe"
+
+	"quorate.io/quorate/internal/callcontext"
 )
 
 // QueueRunOptions are the options of [Queue.Run].
@@ -47,6 +49,12 @@ func (q *Queue) Run(ctx context.Context, options *QueueRunOptions, job func(cont
 		return C.quorate_work_queue_run(q.handle.in(k), orZero(options).native(k), k.cancel, workJob, userData, k.err)
 	}
 	return q.client.runGuarded(ctx, loop, func(ctx context.Context, g *guard, t turn) error {
-		return job(ctx, &Claim{g, convertItem(t.item)})
+		claim := &Claim{g, convertItem(t.item)}
+		if claim.Item.Traceparent != "" {
+			values := callcontext.From(ctx)
+			values.Traceparent, values.Tracestate = claim.Item.Traceparent, ""
+			ctx = callcontext.With(ctx, values)
+		}
+		return job(ctx, claim)
 	})
 }

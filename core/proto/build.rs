@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "quorate/peer.proto",
             "quorate/policy.proto",
             "quorate/log.proto",
+            "quorate/queue.proto",
             "quorate/quota.proto",
             "quorate/rollout.proto",
             "quorate/snapshot.proto",
@@ -47,6 +48,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".quorate.snapshot.v1.Row.record")
         .bytes(".quorate.v1.SessionOpen.resume_token")
         .bytes(".quorate.v1.SessionOpened.resume_token")
+        .bytes(".quorate.v1.QueueItem.value")
         // One policy is sent to many sessions.
         .bytes(".quorate.v1.ServicePolicy.document")
         .bytes(".quorate.v1.ConfigUpdate.data")
@@ -58,6 +60,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".quorate.v1.ForwardOutcome.outcome.v2")
         .boxed(".quorate.log.v1.Command.op.v2")
         .boxed(".quorate.log.v1.Command.op.consul")
+        .boxed(".quorate.log.v1.Command.op.queue")
+        .boxed(".quorate.v1.ForwardOutcome.outcome.queue")
         .boxed(".mvccpb.KeyValue.consul")
         .boxed(".quorate.v1.EdgeMessage.body.request")
         .boxed(".quorate.v1.EdgeMessage.body.response")

@@ -125,6 +125,23 @@ export class Sandbox implements AsyncDisposable {
   }
 
   /**
+   * Resolves when the application has finished all items of a queue, and skips their delays. Rejects if the queue then
+   * has dead letters.
+   */
+  async drain(name: string): Promise<void> {
+    this.#rejectCut();
+    const queue = this.#direct.queue(name);
+    await this.#until(`the application to finish the items of queue '${name}'`, async () => {
+      // A retry fails for an item that has become due, and is claimed.
+      await Promise.allSettled((await queue.items({ state: 'delayed' })).map(({ id }) => queue.retry(id)));
+      const { ready, claimed, delayed } = await queue.status();
+      return ready + claimed + delayed === 0;
+    });
+    const [dead] = await queue.items({ state: 'dead' });
+    if (dead) throw new Error(`an item of queue '${name}' has failed: ${dead.lastError}`);
+  }
+
+  /**
    * Makes the application hand a partition of `group` over, and resolves to its checkpoint when its function has
    * returned. The partition has no owner until `give`.
    */

@@ -25,6 +25,11 @@ export interface Client {
   metrics(): Record<string, number>;
   service(name: string): { view: { instances: { id: string }[] } | null };
   register(service: string, address: string, options: object): Promise<Registration>;
+  queue(name: string): {
+    items(options: object): Promise<{ id: string; lastError: string | null }[]>;
+    retry(id: string): Promise<boolean>;
+    status(): Promise<{ ready: number; claimed: number; delayed: number }>;
+  };
   range(options: object): Promise<{ kvs: KeyValue[] }>;
   delete(key: Buffer): Promise<number>;
   txn(txn: object): Promise<{ revision: number }>;

@@ -13,7 +13,7 @@ def held_version(member):
     return json.loads(member.quorate("status", "--output", "json").stdout)[0]["cluster"]["held_cluster_version"]
 
 
-def test_a_new_cluster_has_every_feature_without_its_third_member(servers):
+def test_a_new_cluster_has_the_oldest_version_without_its_third_member(servers):
     first, second, _ = members = [servers.member("serve") for _ in range(3)]
     for member in first, second:
         member.command += ["--initial-cluster", ",".join(f"{one.name}={one.peer}" for one in members)]
@@ -31,7 +31,7 @@ def test_a_hold_stays_through_a_restart_until_its_release(servers):
         assert versions(member, "hold")[0]["state"] == "held"
     member.stop()
     assert "quorate cluster-version release" in member.start().wait().quorate("status").stderr
-    assert held_version(member) == 8
+    assert held_version(member) == 9
     versions(member, "release")
     assert held_version(member) is None
 

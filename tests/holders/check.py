@@ -13,6 +13,7 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "harness"))
 
+import backlogs
 import job_judge
 import jobs
 import judge
@@ -33,9 +34,10 @@ KINDS = {
     loops.LoopScenario: (loops.execute, loop_judge.judge),
     partitioned.PartitionScenario: (partitioned.execute, partition_judge.judge),
     jobs.JobScenario: (jobs.execute, job_judge.judge),
+    backlogs.BacklogScenario: (backlogs.execute, backlogs.judge),
 }
 #: The modules that draw the seeds with a prefix.
-PREFIXES = {module.PREFIX: module for module in (loops, partitioned, jobs)}
+PREFIXES = {module.PREFIX: module for module in (loops, partitioned, jobs, backlogs)}
 
 
 def draw(number, prefix=""):

@@ -107,19 +107,17 @@ def is_free(lock):
         return False
 
 
-@pytest.mark.parametrize("consumer", ["go", "sdk"])
-def test_producers_of_both_kinds_keep_one_order(client, go, name, consumer):
+def test_producers_of_both_kinds_keep_one_order(client, go, name):
     jobs = client.queue(name)
     go("enqueue", name, "1")
     jobs.put("2")
     go("enqueue", name, "3", "4")
     jobs.put("5", name="named/item", idempotency_key="five")
-    assert (go("dequeue", name, 5) if consumer == "go" else drain(jobs)) == list("12345")
+    assert drain(jobs) == list("12345")
     assert keys(client, name) == []
 
 
-@pytest.mark.parametrize("consumer", ["go", "sdk"])
-def test_producers_of_both_kinds_keep_one_order_of_priorities(client, go, name, consumer):
+def test_producers_of_both_kinds_keep_one_order_of_priorities(client, go, name):
     jobs = client.queue(name, priority=True)
     go("enqueue-priority", name, 65535, "6")
     jobs.put("2", priority=7, name="named/item")
@@ -127,22 +125,17 @@ def test_producers_of_both_kinds_keep_one_order_of_priorities(client, go, name, 
     jobs.put("4", priority=7)
     jobs.put("5", priority=300)
     go("enqueue-priority", name, 0, "1")
-    assert (go("dequeue-priority", name, 6) if consumer == "go" else drain(jobs)) == list("123456")
+    assert drain(jobs) == list("123456")
 
 
 @pytest.mark.parametrize("priority", [False, True])
-def test_a_waiting_consumer_is_woken_by_the_other_kind_of_producer(client, go, start_go, pool, name, priority):
+def test_a_waiting_consumer_is_woken_by_a_go_producer(client, go, pool, name, priority):
     jobs = client.queue(name, priority=priority)
     claimed = pool.submit(jobs.claim)
     until("the consumer waits", lambda: jobs.status().waiting)
     go(*(["enqueue-priority", name, 1] if priority else ["enqueue", name]), "from go")
     with claimed.result(TIMEOUT) as claim:
         assert claim.value == b"from go"
-
-    consumer = start_go("dequeue-priority" if priority else "dequeue", name, 1)
-    consumer.is_blocked()
-    jobs.put("from the sdk")
-    consumer.prints("from the sdk")
 
 
 def test_consumers_of_both_kinds_never_share_an_item(client, go, pool, name):
@@ -158,7 +151,7 @@ def test_consumers_of_both_kinds_never_share_an_item(client, go, pool, name):
     assert sorted(int(value) for part in parts for value in part.result(TIMEOUT)) == list(range(200))
 
 
-def test_go_consumers_see_neither_claimed_nor_returned_items(client, start_go, name):
+def test_go_consumers_see_no_item_of_the_sdk(client, start_go, name):
     jobs = client.queue(name)
     jobs.put("item")
     claim = jobs.claim()
@@ -171,7 +164,7 @@ def test_go_consumers_see_neither_claimed_nor_returned_items(client, start_go, n
 
 def test_go_consumers_ignore_conditions(client, go, name):
     jobs = client.queue(name, opens_on_release=True)
-    jobs.put("early")
+    go("enqueue", name, "early")
     assert not jobs.status().open
     assert go("dequeue", name, 1) == ["early"]
 

@@ -63,6 +63,7 @@ def timed(name: str, rust: str, python: str, node_ttl: str, node_wait: str, c: s
 
 #: In Python, Node.js and Go these types have every member that the rows `guard.*` list for a lock's guard.
 GUARDS = ("Claim", "Participant", "Run")
+IN_CONTEXT = lacks("A put takes the trace of its context.")
 
 INSTANCE = ("id", "weight", "zone", "version", "metadata", "status")
 C_LIMITS = "quorate_hold_options_t quorate_work_queue_options_t quorate_schedule_options_t quorate_partitions_options_t"
@@ -245,6 +246,8 @@ GROUPS: dict[str, list[Row]] = {
             for name in ("priority", "name", "idempotency_key")
         ),
         row("enqueue.delay", "ItemOptions::delay", "Queue.put(delay)", "Queue.put(delayMs)", "quorate_work_item_options_t.delay_ms"),
+        row("enqueue.traceparent", "ItemOptions::traceparent", IN_CONTEXT, IN_CONTEXT, "quorate_work_item_options_t.traceparent"),
+        row("enqueue_all", "Queue::put_all", "Queue.put_all", "Queue.putAll", "quorate_work_queue_put_all"),
         row("claim", "Queue::claim", "Queue.claim", "Queue.claim", "quorate_work_queue_claim"),
         row("claim.timeout", "Queue::claim", "Queue.claim(timeout)", "Queue.claim(timeoutMs)", "quorate_work_queue_claim(timeout_ms)"),
         *(
@@ -252,10 +255,12 @@ GROUPS: dict[str, list[Row]] = {
             for name in ("value", "name", "priority", "deliveries")
         ),
         row("claim.last_error", "Claim::last_error", "Claim.last_error", "Claim.lastError", "quorate_work_queue_claim(item)"),
+        *(row(f"claim.{name}", f"Claim::{name}", f"Claim.{name}", f"Claim.{name}", "quorate_work_queue_claim(item)") for name in ("id", "traceparent")),
         row("ack", "Claim::ack", "Claim.ack", "Claim.ack", "quorate_claim_ack"),
         row("release_claim", "Claim::release Claim::release_with", "Claim.release", "Claim.release", "quorate_claim_release quorate_lock_unlock"),
         row("release_claim.delay", "ReleaseOptions::delay", "Claim.release(delay)", "Claim.release(delayMs)", "quorate_claim_release(delay_ms)"),
         row("release_claim.error", "ReleaseOptions::error", "Claim.release(error)", "Claim.release(error)", "quorate_claim_release(last_error)"),
+        *(row(f"{name}_claim", f"Claim::{name}", f"Claim.{name}", f"Claim.{name}", f"quorate_claim_{name}") for name in ("reject", "postpone")),
         row("run_queue", "Queue::run", "Queue.run", "Queue.run", "quorate_work_queue_run"),
         row("run_queue.concurrency", "Queue::concurrency", "Queue.run(concurrency)", "Queue.run(concurrency)", "quorate_work_run_options_t.concurrency"),
         *(
@@ -265,6 +270,12 @@ GROUPS: dict[str, list[Row]] = {
         row("run_queue.stop", "Queue::stop", "Queue.stop", "Queue.run(signal)", "quorate_work_queue_run(cancel)"),
         row("release_queue", "Queue::release", "Queue.release", "Queue.release", "quorate_work_queue_release"),
         row("queue_status", "Queue::status", "Queue.status", "Queue.status", "quorate_work_queue_status"),
+        row("list_queues", "Client::queues", "Client.queues", "Client.queues", "quorate_work_queues"),
+        row("list_queues.prefix", "Client::queues", "Client.queues(prefix)", "Client.queues(prefix)", "quorate_work_queues(prefix)"),
+        row("queue_items", "Queue::items", "Queue.items", "Queue.items", "quorate_work_queue_items"),
+        *(row(f"queue_items.{name}", "Queue::items", f"Queue.items({name})", f"Queue.items({name})", f"quorate_work_queue_items({name})") for name in ("state", "limit")),
+        *(row(f"{name}_item", f"Queue::{name}", f"Queue.{name}", f"Queue.{name}", f"quorate_work_queue_{name}") for name in ("retry", "remove")),
+        *(row(f"{name}_queue", f"Queue::{name}", f"Queue.{name}", f"Queue.{name}", f"quorate_work_queue_{name}") for name in ("pause", "resume")),
         row("dead_letters", "Queue::dead_letters", "Queue.dead_letters", "Queue.deadLetters", "quorate_work_queue_dead_letters"),
         row("dead_letters.limit", "Queue::dead_letters", "Queue.dead_letters(limit)", "Queue.deadLetters(limit)", "quorate_work_queue_dead_letters(limit)"),
         row("requeue_dead_letters", "Queue::requeue_dead_letters", "Queue.requeue_dead_letters", "Queue.requeueDeadLetters", "quorate_work_queue_requeue_dead_letters"),

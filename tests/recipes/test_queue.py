@@ -35,17 +35,18 @@ def worker(server, servers):
 
 
 def test_items_are_taken_by_priority_with_their_names(queue, result):
-    assert result("put", "mail", "-", "--priority", "9", stdin="two\nlines") == {"added": 1}
+    assert result("put", "mail", "-", "--priority", "9", stdin="two\nlines")["added"] == 1
     queue("put", "mail", "-5", "--priority", "1", "--name", "a/b")
     assert result("take", "mail") == {"name": "a/b", "priority": 1, "deliveries": 1, "value": "-5"}
     assert queue("take", "mail").stdout == "two\nlines\n"
     assert queue("take", "mail", "--timeout", "0").returncode == 8
 
 
-def test_lines_are_added_once_and_not_at_all_if_one_is_too_long(queue, result):
+def test_lines_are_added_once_and_up_to_one_that_is_too_long(queue, result):
     put = ["put", "lines", "--lines", "--idempotency-key", "import"]
-    assert queue(*put, stdin="a\n" + "x" * (2**20 + 1)).returncode == 2
-    assert result(*put, stdin="\ufeffa\r\n\na\n") == {"added": 2}
+    failed = queue(*put, stdin="a\n" + "x" * (2**20 + 1))
+    assert failed.returncode == 2 and "line 2, after 1 added" in failed.stderr
+    assert result(*put, stdin="\ufeffa\r\n\na\n") == {"added": 1}
     assert result(*put, stdin="\ufeffa\r\n\na\nb") == {"added": 1}
     done = queue("run", "lines", "--timeout", "0", "--", "cat")
     assert (done.returncode, done.stdout) == (0, "aab")
@@ -62,7 +63,7 @@ def test_a_failing_item_is_set_aside_and_the_others_are_acknowledged(queue, resu
     work = ["run", "codes", "--timeout", "0", "--retry-delay", "0", "--", "sh", "-c", "exit $(cat)"]
     assert queue(*work).returncode == 3
     status = {"name": "codes", "ready": 0, "claimed": 0, "dead": 1, "waiting": 0, "open": True, "delayed": 0}
-    assert result("status", "codes") == {**status, "kind": "fifo", "max_deliveries": 2, "opens": None}
+    assert result("status", "codes") == {**status, "paused": False, "max_deliveries": 2, "opens": None}
     letter = {"name": None, "priority": 0, "deliveries": 2, "value": "3"}
     assert result("dead-letters", "codes") == [{**letter, "last_error": "the command exited with code 3"}]
     heading, row = (line.split() for line in queue("status", "codes").stdout.splitlines())
@@ -163,11 +164,11 @@ def test_a_queue_waits_for_its_release_and_rejects_other_settings(queue, result,
     assert result("status", "gated")["open"] is False
 
 
-def test_a_reset_leaves_a_closed_priority_queue_as_it_is(queue, result):
+def test_a_reset_leaves_a_closed_queue_as_it_is(queue, result):
     queue("put", "held", "a", "--priority", "1", "--opens-at-size", "3", "--max-deliveries", "2")
     queue("reset", "held")
-    assert result("put", "held", "b", "--max-deliveries", "5") == {"added": 1}
-    expected = {"ready": 2, "open": False, "kind": "priority", "max_deliveries": 5, "opens": {"at_size": 3}}
+    assert result("put", "held", "b", "--max-deliveries", "5")["added"] == 1
+    expected = {"ready": 2, "open": False, "max_deliveries": 5, "opens": {"at_size": 3}}
     assert result("status", "held").items() >= expected.items()
 
 
@@ -243,14 +244,3 @@ def test_a_role_for_the_directory_is_enough(servers):
     assert json.loads(queue("viewer", "status", "app/jobs", "--output", "json").stdout)["ready"] == 1
     assert "permission_denied" in queue("viewer", "take", "app/jobs").stderr
     assert queue("app", "run", "app/jobs", "--timeout", "0", "--", "cat").stdout == "a"
-
-
-def test_a_delayed_put_that_adds_nothing_leaves_no_lease_for_its_delay(server, queue):
-    def lease_ttls():
-        leases = json.loads(server.http("/v3/lease/leases", "{}")[1])["leases"]
-        replies = (json.loads(server.http("/v3/lease/timetolive", json.dumps(lease))[1]) for lease in leases)
-        return [int(reply.get("grantedTTL", 0)) for reply in replies]
-
-    for _ in range(6):
-        queue("put", "monthly", "invoice", "--delay", "30d", "--idempotency-key", "march")
-    assert lease_ttls().count(30 * 86400) == 1

@@ -9,4 +9,5 @@ mod differential;
 mod discovery;
 mod hasleader;
 mod kill9;
+mod queues;
 mod security;

@@ -1152,6 +1152,12 @@ struct WorkItemOptions {
   std::optional<std::string> name = {}, idempotency_key = {};
   std::optional<std::int64_t> priority = {};
   milliseconds delay = {};
+  std::optional<std::string> traceparent = {};
+};
+
+struct NewWorkItem {
+  std::string_view value;
+  WorkItemOptions options = {};
 };
 
 /* See quorate_claim_release(). */
@@ -1168,21 +1174,29 @@ struct WorkRunOptions {
 
 struct WorkItem {
   explicit WorkItem(const quorate_work_item_t &from)
-      : value(from.value, from.value_size), deliveries(from.deliveries), priority(from.priority) {
+      : value(from.value, from.value_size), deliveries(from.deliveries), priority(from.priority), id(from.id) {
     if (from.name != nullptr) name = from.name;
     if (from.last_error != nullptr) last_error = from.last_error;
+    if (from.traceparent != nullptr) traceparent = from.traceparent;
+    if (from.holder != nullptr) holder = from.holder;
+    if (from.age_ms >= 0) age = milliseconds(from.age_ms);
+    if (from.due_in_ms >= 0) due_in = milliseconds(from.due_in_ms);
   }
   std::string value;
   std::optional<std::string> name;
   std::uint32_t deliveries;
   std::uint16_t priority;
   std::optional<std::string> last_error;
+  std::string id;
+  std::optional<std::string> traceparent, holder;
+  std::optional<milliseconds> age, due_in;
 };
 
 struct WorkQueueStatus {
   std::uint64_t ready, claimed, dead, waiting;
   bool open;
   std::uint64_t delayed = 0;
+  bool paused = false;
 };
 
 /* A claimed item. It is delivered again if the claim is unlocked, lost or destroyed before ack(). */
@@ -1202,6 +1216,18 @@ class [[nodiscard]] Claim : public Lock {
                                    error);
     });
   }
+  /* Sets the item aside as a dead letter now. */
+  void reject(const std::string &last_error, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_claim_reject(handle_.get(), last_error.c_str(), wait.limit_ms, wait.cancel, error);
+    });
+  }
+  /* Returns the item after a delay. This delivery does not count. */
+  void postpone(milliseconds delay, Wait wait = {}) const {
+    detail::call([&](auto error) {
+      return quorate_claim_postpone(handle_.get(), delay.count(), wait.limit_ms, wait.cancel, error);
+    });
+  }
 
  private:
   friend class WorkQueue;
@@ -1215,20 +1241,31 @@ class [[nodiscard]] Claim : public Lock {
 class WorkQueue {
  public:
   std::string name() const { return quorate_work_queue_name(handle_.get()); }
-  /* False if the idempotency key was used before, so that nothing was added. */
-  bool put(std::string_view value, const WorkItemOptions &given = {}, Wait wait = {}) const {
-    quorate_work_item_options_t options;
-    quorate_work_item_options_init(&options, sizeof options);
-    options.name = detail::optional_text(given.name);
-    options.idempotency_key = detail::optional_text(given.idempotency_key);
-    if (given.priority) options.priority = *given.priority;
-    options.delay_ms = given.delay.count();
-    bool added = false;
+  /* The item's id; none if the idempotency key was used before, so that nothing was added. */
+  std::optional<std::string> put(std::string_view value, const WorkItemOptions &given = {}, Wait wait = {}) const {
+    return put_all({{value, given}}, wait)[0];
+  }
+  std::vector<std::optional<std::string>> put_all(const std::vector<NewWorkItem> &given, Wait wait = {}) const {
+    std::vector<quorate_work_item_options_t> options(given.size());
+    std::vector<quorate_new_work_item_t> items;
+    for (const auto &[value, from] : given) {
+      auto &to = options[items.size()];
+      quorate_work_item_options_init(&to, sizeof to);
+      to.name = detail::optional_text(from.name);
+      to.idempotency_key = detail::optional_text(from.idempotency_key);
+      if (from.priority) to.priority = *from.priority;
+      to.delay_ms = from.delay.count();
+      to.traceparent = detail::optional_text(from.traceparent);
+      items.push_back({value.data(), value.size(), &to});
+    }
+    detail::Owned<quorate_text_list_t, quorate_text_list_free> list;
     detail::call([&](auto error) {
-      return quorate_work_queue_put(handle_.get(), value.data(), value.size(), &options,
-                                    wait.limit_ms, wait.cancel, &added, error);
+      return quorate_work_queue_put_all(handle_.get(), items.data(), items.size(), wait.limit_ms, wait.cancel, detail::Into(list), error);
     });
-    return added;
+    std::vector<std::optional<std::string>> ids(list->text_count);
+    for (std::size_t i = 0; i < ids.size(); i++)
+      if (*list->texts[i] != 0) ids[i] = list->texts[i];
+    return ids;
   }
   /* Waits for an item as long as `wait` allows; throws QUORATE_TIMEOUT then. */
   Claim claim(Wait wait = {}) const {
@@ -1263,18 +1300,27 @@ class WorkQueue {
     detail::Owned<quorate_work_queue_status_t, quorate_work_queue_status_free> status;
     call(quorate_work_queue_status, wait, detail::Into(status));
     return {status->ready, status->claimed, status->dead, status->waiting, status->open,
-            status->delayed};
+            status->delayed, status->paused};
   }
   std::vector<WorkItem> dead_letters(std::size_t limit = 100, Wait wait = {}) const {
+    return items("dead", limit, wait);
+  }
+  /* `state` is "ready", "claimed", "delayed" or "dead". */
+  std::vector<WorkItem> items(const std::string &state = "ready", std::size_t limit = 100, Wait wait = {}) const {
     detail::Owned<quorate_work_item_list_t, quorate_work_item_list_free> list;
     detail::call([&](auto error) {
-      return quorate_work_queue_dead_letters(handle_.get(), limit, wait.limit_ms, wait.cancel,
+      return quorate_work_queue_items(handle_.get(), detail::text(state), limit, wait.limit_ms, wait.cancel,
                                              detail::Into(list), error);
     });
-    std::vector<WorkItem> items;
-    for (std::size_t i = 0; i < list->item_count; i++) items.emplace_back(*list->items[i]);
-    return items;
+    std::vector<WorkItem> found;
+    for (std::size_t i = 0; i < list->item_count; i++) found.emplace_back(*list->items[i]);
+    return found;
   }
+  /* These two return whether the queue had the item. */
+  bool retry(const std::string &id, Wait wait = {}) const { return change(quorate_work_queue_retry, id, wait); }
+  bool remove(const std::string &id, Wait wait = {}) const { return change(quorate_work_queue_remove, id, wait); }
+  void pause(Wait wait = {}) const { call(quorate_work_queue_pause, wait); }
+  void resume(Wait wait = {}) const { call(quorate_work_queue_resume, wait); }
   /* These two return the number of items. */
   std::uint64_t requeue_dead_letters(Wait wait = {}) const {
     std::uint64_t count = 0;
@@ -1296,6 +1342,14 @@ class WorkQueue {
     detail::call([&](auto error) {
       return function(handle_.get(), wait.limit_ms, wait.cancel, results..., error);
     });
+  }
+  template <typename F>
+  bool change(F function, const std::string &id, Wait wait) const {
+    bool found = false;
+    detail::call([&](auto error) {
+      return function(handle_.get(), detail::text(id), wait.limit_ms, wait.cancel, &found, error);
+    });
+    return found;
   }
   detail::Owned<quorate_work_queue_t, quorate_work_queue_free> handle_;
 };
@@ -1948,6 +2002,15 @@ class Client {
                                      detail::Into(queue.handle_), error);
     });
     return queue;
+  }
+
+  /* The names of the work queues with this prefix. */
+  std::vector<std::string> work_queues(const std::string &prefix = "", Wait wait = {}) const {
+    detail::Owned<quorate_text_list_t, quorate_text_list_free> list;
+    detail::call([&](auto error) {
+      return quorate_work_queues(handle_.get(), detail::text(prefix), wait.limit_ms, wait.cancel, detail::Into(list), error);
+    });
+    return {list->texts, list->texts + list->text_count};
   }
 
   /* Sets a barrier for as long as the result is held. */

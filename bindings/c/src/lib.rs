@@ -9,7 +9,7 @@
 //! - [`queue`], [`event`], [`watch`], [`log`]: what comes by itself, through a pollable queue;
 //! - [`client`], [`options`], [`discovery`], [`view`], [`pick`], [`registration`], [`kv`], [`txn`],
 //!   [`lock`], [`election`], [`lease`]: the operations;
-//! - [`fence`], [`work_queue`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
+//! - [`fence`], [`work_queue`], [`work_queue_items`], [`barrier`], [`once`], [`config`], [`config_snapshot`]: the recipes;
 //! - [`leading`], [`runner`], [`partitions`]: the loops that call a job for each leadership, item, time or partition;
 //! - [`ownership`]: statements about a guard's work; [`hold_check`]: the limits that end a guard;
 //! - [`call`], [`route`], [`policy`]: a call's attributes, a policy's effect on a pick, and admission;
@@ -77,6 +77,7 @@ pub mod txn;
 pub mod view;
 pub mod watch;
 pub mod work_queue;
+pub mod work_queue_items;
 
 use std::ffi::{CStr, c_char};
 

@@ -1,4 +1,4 @@
-//! Work queues: putting, claiming and acknowledging items, and administration.
+//! Work queues: putting, claiming and acknowledging items.
 
 use std::ffi::{CString, c_char, c_void};
 use std::ptr;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bumpalo::Bump;
 use quorate::Error;
-use quorate::lock::LockGuard;
+use quorate::lock::{Fence, LockGuard};
 use quorate::queue::{Item, ItemOptions, Queue};
 use quorate_bridge::Inherited;
 
@@ -17,11 +17,11 @@ use crate::arguments::{
 use crate::call::lossy;
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
-use crate::memory::{self, list, one};
+use crate::memory;
 use crate::operation::{begin_and_complete, complete};
 use crate::registration::c_text;
 
@@ -46,8 +46,8 @@ pub(crate) unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, 
 }
 
 /// A work queue's settings. All but `ttl_ms`, `max_hold_ms` and `check` are stored with the queue: a
-/// handle that leaves one unset follows the stored value, and one with another value gets
-/// QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
+/// handle that leaves one unset follows the stored value, another `max_deliveries` replaces it, and
+/// other conditions get QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
 /// Initialise it with quorate_work_queue_options_init().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -65,7 +65,7 @@ pub struct quorate_work_queue_options_t {
     pub opens_on_item: *const c_char,
     /// A condition, if nonzero: quorate_work_queue_release() has been called.
     pub opens_on_release: i32,
-    /// Makes it a priority queue, if nonzero. A new queue is FIFO otherwise.
+    /// Has no effect, since every queue takes priorities.
     pub priority: i32,
     /// The maximum hold time: a claim is lost this long after it was granted, and passes on when it is unlocked or
     /// freed, or a TTL later. Default: 0, no limit.
@@ -138,9 +138,6 @@ pub unsafe extern "C" fn quorate_work_queue_open(
             if given.opens_on_release != 0 {
                 queue = queue.opens_on_release();
             }
-            if given.priority != 0 {
-                queue = queue.priority();
-            }
             place.put(give(State {
                 queue: Inherited::new(queue),
                 name: c_text(name),
@@ -178,10 +175,12 @@ pub struct quorate_work_item_options_t {
     pub name: *const c_char,
     /// A put with a key that was used in the last hour adds nothing. Default: NULL.
     pub idempotency_key: *const c_char,
-    /// In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
+    /// 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
     pub priority: i64,
     /// The item is delivered only after this time. Default: 0.
     pub delay_ms: i64,
+    /// The W3C header of the trace that the item's job continues. Default: NULL.
+    pub traceparent: *const c_char,
 }
 
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
@@ -195,6 +194,7 @@ unsafe impl Options for quorate_work_item_options_t {
             idempotency_key: ptr::null(),
             priority: QUORATE_UNSET.into(),
             delay_ms: 0,
+            traceparent: ptr::null(),
         }
     }
 }
@@ -209,10 +209,33 @@ pub unsafe extern "C" fn quorate_work_item_options_init(
     plain((), || unsafe { initialise(options, struct_size) });
 }
 
+/// # Safety
+/// As [`arguments::options`].
+pub(crate) unsafe fn item_options(
+    options: *const quorate_work_item_options_t,
+) -> Result<ItemOptions, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let given = arguments::options(options)?;
+        let mut options = ItemOptions::new().delay(milliseconds(given.delay_ms, "delay_ms")?);
+        if let Some(name) = optional_text(given.name, "item's name")? {
+            options = options.name(name);
+        }
+        if let Some(key) = optional_text(given.idempotency_key, "idempotency key")? {
+            options = options.idempotency_key(key);
+        }
+        if let Some(priority) = optional_number(given.priority, "priority")? {
+            options = options.priority(priority);
+        }
+        Ok(options
+            .traceparent(optional_text(given.traceparent, "traceparent")?.unwrap_or_default()))
+    }
+}
+
 /// Adds an item of at most 1 MiB. The library's own retries never add it twice. After
 /// QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or QUORATE_CANCELLED it may have been added: repeat the call
 /// only with an idempotency key. `added` becomes `false` if that key was used before. `options` and
-/// `added` may be NULL.
+/// `added` may be NULL. quorate_work_queue_put_all() also returns ids.
 ///
 /// Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_put().
 #[unsafe(no_mangle)]
@@ -231,20 +254,10 @@ pub unsafe extern "C" fn quorate_work_queue_put(
         entry(error, || {
             let queue = self::queue(queue)?;
             let value = bytes(value, value_size, "value")?.to_vec();
-            let given = arguments::options(options)?;
-            let mut options = ItemOptions::new().delay(milliseconds(given.delay_ms, "delay_ms")?);
-            if let Some(name) = optional_text(given.name, "item's name")? {
-                options = options.name(name);
-            }
-            if let Some(key) = optional_text(given.idempotency_key, "idempotency key")? {
-                options = options.idempotency_key(key);
-            }
-            if let Some(priority) = optional_number(given.priority, "priority")? {
-                options = options.priority(priority);
-            }
+            let options = item_options(options)?;
             let work = async move { queue.put_with(value, options).await };
-            complete(work, timeout_ms, cancel, move |is_new| {
-                write_optional(added, is_new);
+            complete(work, timeout_ms, cancel, move |id| {
+                write_optional(added, id.is_some());
             })
         })
     }
@@ -261,13 +274,25 @@ pub struct quorate_work_item_t {
     pub name: *const c_char,
     /// How often it has been delivered: 1 in its first claim.
     pub deliveries: u32,
-    /// The item's priority; 0 in a FIFO queue.
+    /// The item's priority; lower numbers come first.
     pub priority: u16,
     /// Why its last delivery has failed, if its consumer has said so or died; otherwise NULL.
     pub last_error: *const c_char,
+    /// The item's id.
+    pub id: *const c_char,
+    /// The W3C header of the trace in which it was put, or NULL.
+    pub traceparent: *const c_char,
+    /// The time since its put, or QUORATE_UNSET if that is unknown.
+    pub age_ms: i64,
+    /// The time until its delay ends, or QUORATE_UNSET.
+    pub due_in_ms: i64,
+    /// In a list of claimed items: the host and process id of its consumer; otherwise NULL.
+    pub holder: *const c_char,
 }
 
 pub(crate) fn work_item(memory: &Bump, item: &Item) -> quorate_work_item_t {
+    let millis =
+        |time: Option<Duration>| time.map_or(QUORATE_UNSET.into(), |time| time.as_millis() as i64);
     quorate_work_item_t {
         value: memory::bytes(memory, &item.value),
         value_size: item.value.len(),
@@ -275,6 +300,11 @@ pub(crate) fn work_item(memory: &Bump, item: &Item) -> quorate_work_item_t {
         deliveries: item.deliveries,
         priority: item.priority,
         last_error: memory::optional_text(memory, item.last_error.as_deref()),
+        id: memory::text(memory, &item.id),
+        traceparent: memory::optional_text(memory, item.traceparent.as_deref()),
+        age_ms: millis(item.age),
+        due_in_ms: millis(item.due_in),
+        holder: memory::optional_text(memory, item.holder.as_deref()),
     }
 }
 
@@ -356,28 +386,19 @@ pub unsafe extern "C" fn quorate_claim_release(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let holding = lock::guard(claim, Kind::Claim)?;
-            let release = || {
-                let fence = borrow(claim)?.fence()?;
-                if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
-                    fence.set_delay(Duration::from_millis(delay))?;
-                }
-                if !last_error.is_null() {
-                    fence.set_error(&lossy(last_error));
-                }
-                holding.give_up(LockGuard::unlock)
-            };
-            begin_and_complete(release, timeout_ms, cancel)
+            release(claim, delay_ms, last_error, |_| {}, timeout_ms, cancel)
         })
     }
 }
 
-/// Opens a conditional queue, whatever its conditions. To release a claim, use quorate_claim_release().
+/// Sets a claim's item aside as a dead letter now, because no retry can help. `last_error` may be NULL.
+/// The handle still has to be freed.
 ///
-/// Errors: as quorate_work_queue_put(); QUORATE_FAILED_PRECONDITION if the queue has no condition.
+/// Errors: as quorate_claim_release().
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_release(
-    queue: *const quorate_work_queue_t,
+pub unsafe extern "C" fn quorate_claim_reject(
+    claim: *mut quorate_lock_t,
+    last_error: *const c_char,
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     error: *mut *mut quorate_error_t,
@@ -385,185 +406,68 @@ pub unsafe extern "C" fn quorate_work_queue_release(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let queue = self::queue(queue)?;
-            complete(
-                async move { queue.release().await },
+            release(
+                claim,
+                QUORATE_UNSET.into(),
+                last_error,
+                Fence::set_rejected,
                 timeout_ms,
                 cancel,
-                drop,
             )
         })
     }
 }
 
-/// The counts of a work queue. More fields may follow in a newer library.
-#[repr(C)]
-pub struct quorate_work_queue_status_t {
-    /// Items that wait for a consumer.
-    pub ready: u64,
-    /// Items that are claimed.
-    pub claimed: u64,
-    /// Items that were set aside after their last delivery.
-    pub dead: u64,
-    /// Consumers that wait for an item.
-    pub waiting: u64,
-    /// Whether the queue hands out items.
-    pub open: bool,
-    /// Items that wait for the end of a delay.
-    pub delayed: u64,
-}
-
-/// Reads a work queue's counts. Free them with quorate_work_queue_status_free().
+/// Returns a claim's item after `delay_ms`. This delivery does not count. The handle still has to be freed.
 ///
-/// Errors: as quorate_work_queue_put().
+/// Errors: as quorate_claim_release().
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_status(
-    queue: *const quorate_work_queue_t,
+pub unsafe extern "C" fn quorate_claim_postpone(
+    claim: *mut quorate_lock_t,
+    delay_ms: i64,
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
-    status: *mut *mut quorate_work_queue_status_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let place = place(status, "status")?;
-            let queue = self::queue(queue)?;
-            let work = async move { queue.status().await };
-            complete(work, timeout_ms, cancel, |status| {
-                place.put(memory::own(|_| quorate_work_queue_status_t {
-                    ready: status.ready,
-                    claimed: status.claimed,
-                    dead: status.dead,
-                    waiting: status.waiting,
-                    open: status.open,
-                    delayed: status.delayed,
-                }));
-            })
+            release(
+                claim,
+                delay_ms,
+                ptr::null(),
+                Fence::set_postponed,
+                timeout_ms,
+                cancel,
+            )
         })
     }
 }
 
-/// Frees a status and sets the program's pointer to NULL. Does nothing with NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_status_free(
-    status: *mut *mut quorate_work_queue_status_t,
-) {
-    // SAFETY: the crate's contract for callers.
-    plain((), || unsafe { memory::free(status) });
-}
-
-/// Items of a work queue, in their order. More fields may follow in a newer library.
-#[repr(C)]
-pub struct quorate_work_item_list_t {
-    /// The items. NULL follows.
-    pub items: *const *const quorate_work_item_t,
-    /// The number of items.
-    pub item_count: usize,
-}
-
-/// Reads the first `limit` items (1 to 1000) that were set aside. Free them with
-/// quorate_work_item_list_free().
-///
-/// Errors: as quorate_work_queue_put().
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_dead_letters(
-    queue: *const quorate_work_queue_t,
-    limit: usize,
+/// # Safety
+/// As the functions above.
+unsafe fn release(
+    claim: *mut quorate_lock_t,
+    delay_ms: i64,
+    last_error: *const c_char,
+    mark: fn(&Fence),
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
-    items: *mut *mut quorate_work_item_list_t,
-    error: *mut *mut quorate_error_t,
-) -> quorate_code_t {
-    // SAFETY: the crate's contract for callers.
+) -> Result<Progress, Error> {
+    // SAFETY: as the caller promises.
     unsafe {
-        entry(error, || {
-            let place = place(items, "items")?;
-            let queue = self::queue(queue)?;
-            let work = async move { queue.dead_letters(limit).await };
-            complete(work, timeout_ms, cancel, |dead| {
-                place.put(memory::own(|memory| {
-                    let items = dead.iter().map(|item| one(memory, work_item(memory, item)));
-                    quorate_work_item_list_t {
-                        items: list(memory, items),
-                        item_count: dead.len(),
-                    }
-                }));
-            })
-        })
-    }
-}
-
-/// Frees a list of items and sets the program's pointer to NULL. Does nothing with NULL.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_item_list_free(items: *mut *mut quorate_work_item_list_t) {
-    // SAFETY: the crate's contract for callers.
-    plain((), || unsafe { memory::free(items) });
-}
-
-/// Returns the items that were set aside to the queue, and restarts their delivery counts. Their
-/// number goes to `count`, unless that is NULL.
-///
-/// Errors: as quorate_work_queue_put().
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_requeue_dead_letters(
-    queue: *const quorate_work_queue_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    count: *mut u64,
-    error: *mut *mut quorate_error_t,
-) -> quorate_code_t {
-    // SAFETY: the crate's contract for callers.
-    unsafe {
-        entry(error, || {
-            let queue = self::queue(queue)?;
-            let work = async move { queue.requeue_dead_letters().await };
-            complete(work, timeout_ms, cancel, move |requeued| {
-                write_optional(count, requeued);
-            })
-        })
-    }
-}
-
-/// Deletes all items that are not claimed, including those that were set aside. Their number goes to
-/// `count`, unless that is NULL.
-///
-/// Errors: as quorate_work_queue_put().
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_purge(
-    queue: *const quorate_work_queue_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    count: *mut u64,
-    error: *mut *mut quorate_error_t,
-) -> quorate_code_t {
-    // SAFETY: the crate's contract for callers.
-    unsafe {
-        entry(error, || {
-            let queue = self::queue(queue)?;
-            let work = async move { queue.purge().await };
-            complete(work, timeout_ms, cancel, move |deleted| {
-                write_optional(count, deleted);
-            })
-        })
-    }
-}
-
-/// Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
-///
-/// Errors: as quorate_put().
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn quorate_work_queue_reset(
-    queue: *const quorate_work_queue_t,
-    timeout_ms: i64,
-    cancel: *mut quorate_cancel_t,
-    error: *mut *mut quorate_error_t,
-) -> quorate_code_t {
-    // SAFETY: the crate's contract for callers.
-    unsafe {
-        entry(error, || {
-            let queue = self::queue(queue)?;
-            complete(async move { queue.reset().await }, timeout_ms, cancel, drop)
-        })
+        let holding = lock::guard(claim, Kind::Claim)?;
+        let release = || {
+            let fence = borrow(claim)?.fence()?;
+            if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
+                fence.set_delay(Duration::from_millis(delay))?;
+            }
+            if !last_error.is_null() {
+                fence.set_error(&lossy(last_error));
+            }
+            mark(fence);
+            holding.give_up(LockGuard::unlock)
+        };
+        begin_and_complete(release, timeout_ms, cancel)
     }
 }

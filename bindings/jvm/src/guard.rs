@@ -103,6 +103,20 @@ impl RawGuard {
         self.release()
     }
 
+    /// Sets a claim's item aside.
+    fn reject_claim(&self, error: String) -> Result<i64> {
+        self.fence()?.set_rejected();
+        self.release_claim(None, Some(error))
+    }
+
+    /// Releases a claim, and does not count the delivery.
+    fn postpone_claim(&self, delay: i64) -> Result<i64> {
+        let fence = self.fence()?;
+        fence.set_delay(arguments::duration("delay", delay)?)?;
+        fence.set_postponed();
+        self.release()
+    }
+
     /// Keeps the guard renewed until it is released, also after a loss.
     fn set_scoped(&self) {
         if let Ok(fence) = self.fence() {

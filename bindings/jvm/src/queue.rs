@@ -12,14 +12,17 @@ use crate::value::{Value, list};
 
 #[uniffi::export]
 impl RawClient {
-    #[allow(
-        clippy::too_many_arguments,
-        reason = "a record would generate more Kotlin"
-    )]
+    fn queues(&self, prefix: String) -> Result<i64> {
+        let client = self.client.clone();
+        operation(async move {
+            let texts = client.queues(prefix).await?;
+            Ok(Value::Texts { texts })
+        })
+    }
+
     fn queue(
         &self,
         name: String,
-        priority: bool,
         ttl: Option<i64>,
         max_deliveries: Option<i64>,
         opens_at_size: Option<i64>,
@@ -30,7 +33,6 @@ impl RawClient {
             .client
             .queue(name)
             .limits(self.limits.clone())
-            .with_flag(priority, Queue::priority)
             .with_duration("ttl", ttl, Queue::ttl)?
             .with_count("maxDeliveries", max_deliveries, Queue::max_deliveries)?
             .with_count("opensAtSize", opens_at_size, Queue::opens_at_size)?
@@ -46,31 +48,25 @@ pub(crate) struct RawQueue(Queue);
 
 #[uniffi::export]
 impl RawQueue {
-    fn put(
-        &self,
-        value: Vec<u8>,
-        priority: Option<i64>,
-        name: Option<String>,
-        idempotency_key: Option<String>,
-    ) -> Result<i64> {
-        self.put_delayed(value, priority, name, idempotency_key, 0)
-    }
-
-    fn put_delayed(
-        &self,
-        value: Vec<u8>,
-        priority: Option<i64>,
-        name: Option<String>,
-        idempotency_key: Option<String>,
-        delay: i64,
-    ) -> Result<i64> {
-        let options = ItemOptions::new()
-            .delay(arguments::duration("delay", delay)?)
-            .with_count("priority", priority, ItemOptions::priority)?
-            .with(name, ItemOptions::name)
-            .with(idempotency_key, ItemOptions::idempotency_key);
-        let queue = self.0.clone();
-        operation(async move { queue.put_with(value, options).await })
+    /// An id is empty where an idempotency key was used before.
+    fn put_all(&self, items: Vec<RawNewItem>, traceparent: String) -> Result<i64> {
+        let convert = |item: RawNewItem| {
+            let options = (ItemOptions::new().traceparent(&traceparent))
+                .with_duration("delay", item.delay, ItemOptions::delay)?
+                .with_count("priority", item.priority, ItemOptions::priority)?
+                .with(item.name, ItemOptions::name)
+                .with(item.idempotency_key, ItemOptions::idempotency_key);
+            Ok((item.value, options))
+        };
+        let (queue, items) = (
+            self.0.clone(),
+            items.into_iter().map(convert).collect::<Result<_>>()?,
+        );
+        operation(async move {
+            let ids = queue.put_all(items).await?.into_iter();
+            let texts = ids.map(Option::unwrap_or_default).collect();
+            Ok(Value::Texts { texts })
+        })
     }
 
     /// A claim that Java does not take does not count as a delivery.
@@ -107,12 +103,32 @@ impl RawQueue {
         operation(async move { queue.status().await })
     }
 
-    fn dead_letters(&self, limit: i64) -> Result<i64> {
+    fn items(&self, state: String, limit: i64) -> Result<i64> {
         let (queue, limit) = (self.0.clone(), count("limit", limit)?);
         operation(async move {
-            let items = list(queue.dead_letters(limit).await?);
+            let items = list(queue.items(state.parse()?, limit).await?);
             Ok(Value::Items { items })
         })
+    }
+
+    fn retry(&self, id: String) -> Result<i64> {
+        let queue = self.0.clone();
+        operation(async move { queue.retry(&id).await })
+    }
+
+    fn remove(&self, id: String) -> Result<i64> {
+        let queue = self.0.clone();
+        operation(async move { queue.remove(&id).await })
+    }
+
+    fn pause(&self) -> Result<i64> {
+        let queue = self.0.clone();
+        operation(async move { queue.pause().await })
+    }
+
+    fn resume(&self) -> Result<i64> {
+        let queue = self.0.clone();
+        operation(async move { queue.resume().await })
     }
 
     fn requeue_dead_letters(&self) -> Result<i64> {
@@ -132,12 +148,26 @@ impl RawQueue {
 }
 
 #[derive(uniffi::Record)]
+pub(crate) struct RawNewItem {
+    value: Vec<u8>,
+    priority: Option<i64>,
+    name: Option<String>,
+    idempotency_key: Option<String>,
+    delay: Option<i64>,
+}
+
+#[derive(uniffi::Record)]
 pub(crate) struct RawItem {
     value: Vec<u8>,
     name: Option<String>,
     priority: i32,
     deliveries: i64,
     last_error: Option<String>,
+    id: String,
+    traceparent: Option<String>,
+    age_ms: Option<i64>,
+    due_in_ms: Option<i64>,
+    holder: Option<String>,
 }
 
 impl From<Item> for RawItem {
@@ -148,6 +178,11 @@ impl From<Item> for RawItem {
             priority: item.priority.into(),
             deliveries: item.deliveries.into(),
             last_error: item.last_error,
+            id: item.id,
+            traceparent: item.traceparent,
+            age_ms: item.age.map(|age| age.as_millis() as i64),
+            due_in_ms: item.due_in.map(|left| left.as_millis() as i64),
+            holder: item.holder,
         }
     }
 }
@@ -161,6 +196,7 @@ impl From<QueueStatus> for Value {
             dead: status.dead.cast_signed(),
             waiting: status.waiting.cast_signed(),
             opened: status.open,
+            paused: status.paused,
         }
     }
 }

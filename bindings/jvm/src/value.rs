@@ -24,6 +24,9 @@ pub(crate) enum Value {
     Text {
         value: String,
     },
+    Texts {
+        texts: Vec<String>,
+    },
     Put {
         revision: i64,
         previous: Option<RawKeyValue>,
@@ -75,6 +78,7 @@ pub(crate) enum Value {
         dead: i64,
         waiting: i64,
         opened: bool,
+        paused: bool,
     },
     Items {
         items: Vec<RawItem>,

@@ -414,6 +414,12 @@ export class Client implements AsyncDisposable {
     return new Queue(this.#core, this.#keeper, name, options);
   }
 
+  /** The names of the queues that have this prefix, and which the user may read. */
+  async queues(options?: { prefix?: string | undefined } & Waiting): Promise<string[]> {
+    const { prefix = '', signal } = known(options, ['prefix', 'signal']);
+    return run((cancel) => this.#core.queues(prefix, cancel), signal);
+  }
+
   /** A barrier, which blocks its waiters while it is set or held. */
   barrier(name: string): Barrier {
     return new Barrier(this.#core, this.#keeper, name);

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { type Labels, labelTexts } from './call.js';
 import { call, native } from './native.js';
 import { known } from './options.js';
-import { withTracerContext } from './tracing.js';
+import { activeTraceparent, withTracerContext } from './tracing.js';
 
 /** What `callContext` adds to the current context. */
 export interface CallContext {
@@ -66,6 +66,18 @@ export function callContext<T>(context: CallContext, work: () => T): T {
     labels: { ...outer.labels, ...labelTexts(labels) },
   };
   return storage.run(inner, lane === undefined ? work : () => withTracerContext(undefined, laneOf(baggage), work));
+}
+
+/** The header of OpenTelemetry's active span, or else of the request being served; empty if there is none. */
+export function currentTraceparent(): string {
+  return activeTraceparent() ?? current().headers.traceparent ?? '';
+}
+
+/** Runs `work` in the trace that the header names, if there is one. */
+export function continuing<T>(traceparent: string | null, work: () => T): T {
+  if (traceparent === null) return work();
+  const outer = current();
+  return requestContext({ ...outer, headers: { baggage: outer.headers.baggage, traceparent } }, work);
 }
 
 /** The baggage of the current context, as header text; empty if there is none. */

@@ -62,7 +62,7 @@ export type { PartitionsOptions } from './partitions.js';
 export { Pick, Service } from './pick.js';
 export type { PickOptions, ReportOptions } from './pick.js';
 export { Claim, Queue } from './queue.js';
-export type { ItemOptions, QueueOptions, ReleaseOptions, WorkerOptions } from './queue.js';
+export type { ItemListing, ItemOptions, NewItem, QueueOptions, ReleaseOptions, WorkerOptions } from './queue.js';
 export { Registration } from './registration.js';
 export type { CheckOptions, RegisterOptions, RegistrationEvents, UpdateOptions } from './registration.js';
 export type { Stoppable } from './runner.js';

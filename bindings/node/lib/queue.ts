@@ -1,6 +1,7 @@
 /** Work queues, and the claims of their items. */
 
 import type { QueueItem, QueueStatus } from '../native/index.js';
+import { continuing, currentTraceparent } from './context.js';
 import { ClosedError } from './errors.js';
 import { Finishable } from './guards.js';
 import type { Keeper } from './keeper.js';
@@ -11,9 +12,9 @@ import { runTurns, type Stoppable } from './runner.js';
 import type { Bytes } from './txn.js';
 
 /** The settings of a queue. All but `ttlMs` and `limits` are stored with it: a handle that leaves one out follows the
- * stored one, and the calls of a handle that contradicts one reject with `ConflictError`. */
+ * stored one. Another `maxDeliveries` replaces it, and with other conditions calls reject with `ConflictError`. */
 export interface QueueOptions extends Limited {
-  /** A priority queue instead of a FIFO queue. */
+  /** Has no effect, since every queue takes priorities. */
   priority?: boolean | undefined;
   /** Milliseconds after which the item of a consumer that died comes back; 10,000 by default. */
   ttlMs?: Duration | undefined;
@@ -31,7 +32,7 @@ const SETTINGS = ['priority', 'ttlMs', 'maxDeliveries', 'opensAtSize', 'opensOnI
 
 /** The options of a queue's `put`. */
 export interface ItemOptions extends Waiting {
-  /** In a priority queue: 0, the default, is claimed first and 65535 last. */
+  /** 0, the default, is claimed first and 65535 last. */
   priority?: number | string | undefined;
   /** A name for the consumer, and for `opensOnItem`. */
   name?: string | undefined;
@@ -39,6 +40,27 @@ export interface ItemOptions extends Waiting {
   idempotencyKey?: string | undefined;
   /** The item is delivered only after so many milliseconds. */
   delayMs?: Duration | undefined;
+}
+
+/** An item for `putAll`, with the options of `put`. */
+export interface NewItem extends Omit<ItemOptions, 'signal'> {
+  value: Bytes;
+}
+
+const ITEM_OPTIONS = ['priority', 'name', 'idempotencyKey', 'delayMs'] as const;
+
+function describe(item: Bytes | NewItem): native.ItemDescription {
+  if (typeof item !== 'object' || item === null || !('value' in item)) return { value: item };
+  const { priority, ...rest } = known(item, [...ITEM_OPTIONS, 'value']) as NewItem;
+  return { ...rest, priority: priority === undefined ? undefined : count('priority', priority) };
+}
+
+/** The options of a queue's `items`. */
+export interface ItemListing extends Waiting {
+  /** `ready` by default. */
+  state?: 'ready' | 'claimed' | 'delayed' | 'dead' | undefined;
+  /** 100 by default, at most 1,000. */
+  limit?: number | undefined;
 }
 
 /** The options of a queue's `run`. */
@@ -69,18 +91,26 @@ export class Queue {
 
   /** @internal */
   constructor(core: native.Core, keeper: Keeper, name: string, options: QueueOptions | undefined) {
-    const { limits, ...settings } = known(options, [...SETTINGS, 'limits']);
+    const { limits, priority: _, ...settings } = known(options, [...SETTINGS, 'limits']);
     this.#queue = call(() => core.queue(name, settings));
     this.#limits = limits;
     this.#keeper = keeper;
     this.name = name;
   }
 
-  /** Adds an item. Resolves to `false` if its `idempotencyKey` was used before. */
-  async put(value: Bytes, options?: ItemOptions): Promise<boolean> {
-    const { signal, priority, ...rest } = known(options, ['priority', 'name', 'idempotencyKey', 'delayMs', 'signal']);
-    const item = { ...rest, priority: priority === undefined ? undefined : count('priority', priority) };
-    return run((cancel) => this.#queue.put(value, item, cancel), signal);
+  /** Adds an item. Resolves to its id, or to `null` if its `idempotencyKey` was used before. */
+  async put(value: Bytes, options?: ItemOptions): Promise<string | null> {
+    const { signal, ...item } = known(options, [...ITEM_OPTIONS, 'signal']);
+    return (await this.putAll([{ ...item, value }], { signal }))[0] ?? null;
+  }
+
+  /** Adds many items in order, in few requests. Resolves for each to what `put` would. */
+  async putAll(items: readonly (Bytes | NewItem)[], options?: Waiting): Promise<(string | null)[]> {
+    const { signal } = known(options, ['signal']);
+    if (!Array.isArray(items)) throw new TypeError('putAll takes an array of items');
+    const described = items.map(describe);
+    const ids = await run((cancel) => this.#queue.putAll(described, currentTraceparent(), cancel), signal);
+    return ids as (string | null)[];
   }
 
   /** Waits for the next item and claims it. Rejects with `TimeoutError` after `timeoutMs`; 0 tries once. */
@@ -96,7 +126,9 @@ export class Queue {
   async run(handler: (claim: Claim) => unknown, options?: WorkerOptions): Promise<void> {
     const { signal, ...settings } = known(options, ['concurrency', 'retryDelayMs', 'maxRetryDelayMs', 'signal']);
     const start = () => this.#queue.runner(settings, startLimits(this.#limits));
-    await runTurns(start, (turn) => new Claim(turn, this.#keeper), handler, signal);
+    callable('handler', handler);
+    const traced = (claim: Claim): unknown => continuing(claim.traceparent, () => handler(claim));
+    await runTurns(start, (turn) => new Claim(turn, this.#keeper), traced, signal);
   }
 
   /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;
@@ -106,7 +138,7 @@ export class Queue {
     const claim = await this.claim(options);
     return claim.finishAfter(async (): Promise<Awaited<T>> => {
       try {
-        return await handler(claim);
+        return await continuing(claim.traceparent, () => handler(claim));
       } catch (error) {
         claim.setError(error);
         throw error;
@@ -154,7 +186,37 @@ export class Queue {
   /** The first `limit` items that were set aside: 100 by default, at most 1,000. */
   async deadLetters(options?: { limit?: number | undefined } & Waiting): Promise<QueueItem[]> {
     const { limit = 100, signal } = known(options, ['limit', 'signal']);
-    return run((cancel) => this.#queue.deadLetters(count('limit', limit), cancel), signal);
+    return this.items({ state: 'dead', limit, signal });
+  }
+
+  /** The first items in a state. */
+  async items(options?: ItemListing): Promise<QueueItem[]> {
+    const { state = 'ready', limit = 100, signal } = known(options, ['state', 'limit', 'signal']);
+    return run((cancel) => this.#queue.items(state, count('limit', limit), cancel), signal);
+  }
+
+  /** Makes a delayed item or a dead letter ready now. Resolves to whether the queue has the item. */
+  async retry(id: string, options?: Waiting): Promise<boolean> {
+    const { signal } = known(options, ['signal']);
+    return run((cancel) => this.#queue.retry(id, cancel), signal);
+  }
+
+  /** Deletes an item in any state. Resolves to whether the queue had it. */
+  async remove(id: string, options?: Waiting): Promise<boolean> {
+    const { signal } = known(options, ['signal']);
+    return run((cancel) => this.#queue.remove(id, cancel), signal);
+  }
+
+  /** Delivers no item until `resume`. Puts and running jobs go on. */
+  async pause(options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    await run((cancel) => this.#queue.pause(cancel), signal);
+  }
+
+  /** Ends a pause. */
+  async resume(options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    await run((cancel) => this.#queue.resume(cancel), signal);
   }
 
   /** Returns the items that were set aside to the queue, with new delivery counts. Resolves to their number. */
@@ -169,7 +231,7 @@ export class Queue {
     return run((cancel) => this.#queue.purge(cancel), signal);
   }
 
-  /** Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed. */
+  /** Allows new settings. Items stay, and a closed queue stays closed. */
   async reset(options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
     await run((cancel) => this.#queue.reset(cancel), signal);
@@ -179,22 +241,26 @@ export class Queue {
 /** A claimed item. It comes back to the queue if the claim is released, disposed or lost before `ack`. */
 export class Claim extends Finishable {
   readonly #guard: native.Guard;
+  /** The item's id. */
+  readonly id: string;
   readonly value: Buffer;
   /** The name that the item was put with. */
   readonly name: string | null;
-  /** 0 in a FIFO queue. */
+  /** Lower numbers come first. */
   readonly priority: number;
   /** 1 on the first delivery. */
   readonly deliveries: number;
   /** Why the item's last delivery has failed, if its consumer has said so or died. */
   readonly lastError: string | null;
+  /** The W3C header of the trace in which the item was put. `run` and `process` continue that trace. */
+  readonly traceparent: string | null;
 
   /** @internal */
   constructor(turn: native.Turn, keeper: Keeper) {
     super(turn.guard, keeper, 'the claim on an item of the queue');
     const item = turn.item as QueueItem;
     ({ value: this.value, name: this.name, priority: this.priority, deliveries: this.deliveries } = item);
-    this.lastError = item.lastError;
+    ({ id: this.id, lastError: this.lastError, traceparent: this.traceparent } = item);
     this.#guard = turn.guard;
   }
 
@@ -205,6 +271,21 @@ export class Claim extends Finishable {
     if (delayMs !== undefined) call(() => this.#guard.setDelay(delayMs));
     if (error !== undefined && error !== null) this.setError(error);
     await super.release({ signal });
+  }
+
+  /** Sets the item aside as a dead letter now, because no retry can help. `error` is an error or a text. */
+  async reject(error: unknown, options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    this.#guard.setRejected();
+    await this.release({ error, signal });
+  }
+
+  /** Returns the item after so many milliseconds. This delivery does not count. */
+  async postpone(delayMs: Duration, options?: Waiting): Promise<void> {
+    const { signal } = known(options, ['signal']);
+    call(() => this.#guard.setDelay(delayMs));
+    this.#guard.setPostponed();
+    await this.release({ signal });
   }
 
   /** Removes the item for good. Rejects with `LockLostError` if the claim was lost or released before. After

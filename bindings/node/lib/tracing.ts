@@ -49,6 +49,13 @@ export function withTracerContext<T>(incoming: Headers | undefined, lane: string
   return api.context.with(api.propagation.setBaggage(context, changed), work);
 }
 
+/** The `traceparent` of the active span. */
+export function activeTraceparent(): string | undefined {
+  const [api, headers] = [openTelemetry(), {} as Headers];
+  api?.propagation.inject(api.context.active(), headers);
+  return headers.traceparent;
+}
+
 /** A client span, from the start of an attempt to its end. */
 export interface ClientSpan {
   /** The headers that make the called service's spans its children. */

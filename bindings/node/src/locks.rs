@@ -157,6 +157,18 @@ impl Guard {
         self.fence.set_delay(delay).map_err(|error| raise(&error))
     }
 
+    /// A claim's release sets its item aside.
+    #[napi]
+    pub fn set_rejected(&self) {
+        self.fence.set_rejected();
+    }
+
+    /// A claim's release does not count the delivery.
+    #[napi]
+    pub fn set_postponed(&self) {
+        self.fence.set_postponed();
+    }
+
     /// Changes what others see of the leader.
     #[napi]
     pub fn proclaim<'env>(

@@ -17,8 +17,6 @@ use crate::values::{buffer, number};
 /// The settings of a queue; one that is left out follows the stored one.
 #[napi(object, object_to_js = false)]
 pub struct QueueSettings {
-    /// Whether it is a priority queue.
-    pub priority: Option<bool>,
     /// The time to live of this handle's claims.
     pub ttl_ms: Option<f64>,
     /// An item is set aside after so many deliveries.
@@ -32,9 +30,12 @@ pub struct QueueSettings {
     pub opens_on_release: Option<bool>,
 }
 
-/// The options of a put.
+/// An item to put.
 #[napi(object, object_to_js = false)]
 pub struct ItemDescription {
+    /// The item's value.
+    #[napi(ts_type = "string | Uint8Array")]
+    pub value: Bytes,
     /// Lower numbers are claimed first.
     pub priority: Option<f64>,
     /// The item's name.
@@ -45,6 +46,37 @@ pub struct ItemDescription {
     pub idempotency_key: Option<Text>,
     /// The item is delivered only after this time.
     pub delay_ms: Option<f64>,
+}
+
+impl ItemDescription {
+    fn into_item(self, traceparent: &str) -> Result<(Vec<u8>, queue::ItemOptions)> {
+        let mut options = queue::ItemOptions::new().traceparent(traceparent);
+        if let Some(priority) = self.priority {
+            options = options.priority(sixteen_bits("priority", priority)?);
+        }
+        if let Some(name) = self.name {
+            options = options.name(name.0);
+        }
+        if let Some(key) = self.idempotency_key {
+            options = options.idempotency_key(key.0);
+        }
+        if let Some(delay) = self.delay_ms {
+            options = options.delay(milliseconds(delay)?);
+        }
+        Ok((self.value.0, options))
+    }
+}
+
+impl IntoJs for Vec<Option<String>> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, self)
+    }
+}
+
+impl IntoJs for Vec<String> {
+    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
+        give(env, self)
+    }
 }
 
 /// The options of a queue's `run`.
@@ -61,16 +93,26 @@ pub struct RunSettings {
 /// An item of a work queue.
 #[napi(object, object_from_js = false, use_nullable = true)]
 pub struct QueueItem<'env> {
+    /// Unique in its queue.
+    pub id: String,
     /// The item's value.
     pub value: BufferSlice<'env>,
     /// The name that it was put with.
     pub name: Option<String>,
-    /// The item's priority; 0 in a FIFO queue.
+    /// The item's priority; lower numbers come first.
     pub priority: u32,
     /// How many times it has been claimed.
     pub deliveries: u32,
     /// Why its last delivery has failed, if its consumer has said so or died.
     pub last_error: Option<String>,
+    /// The W3C header of the trace in which it was put.
+    pub traceparent: Option<String>,
+    /// The time since its put, if that is known.
+    pub age_ms: Option<f64>,
+    /// The time until its delay ends.
+    pub due_in_ms: Option<f64>,
+    /// In a list of claimed items: the host and process id of its consumer.
+    pub holder: Option<String>,
 }
 
 impl<'env> QueueItem<'env> {
@@ -81,6 +123,11 @@ impl<'env> QueueItem<'env> {
             priority: item.priority.into(),
             deliveries: item.deliveries,
             last_error: item.last_error,
+            id: item.id,
+            traceparent: item.traceparent,
+            age_ms: item.age.map(|age| age.as_millis() as f64),
+            due_in_ms: item.due_in.map(|left| left.as_millis() as f64),
+            holder: item.holder,
         })
     }
 }
@@ -107,6 +154,8 @@ pub struct QueueStatus {
     pub waiting: f64,
     /// False until a conditional queue has opened.
     pub open: bool,
+    /// Whether it is paused.
+    pub paused: bool,
 }
 
 impl IntoJs for queue::QueueStatus {
@@ -118,6 +167,7 @@ impl IntoJs for queue::QueueStatus {
             dead: number(self.dead),
             waiting: number(self.waiting),
             open: self.open,
+            paused: self.paused,
         };
         give(env, status)
     }
@@ -136,9 +186,6 @@ impl Queue {
         mut queue: queue::Queue,
         settings: QueueSettings,
     ) -> Result<Self> {
-        if settings.priority == Some(true) {
-            queue = queue.priority();
-        }
         if let Some(ttl) = settings.ttl_ms {
             queue = queue.ttl(milliseconds(ttl)?);
         }
@@ -177,31 +224,22 @@ impl Queue {
 
 #[napi]
 impl Queue {
-    /// Adds an item; gives `false` if its idempotency key was used before.
+    /// Adds items; gives their ids, or `null` where an idempotency key was used before.
     #[napi]
-    pub fn put<'env>(
+    pub fn put_all<'env>(
         &self,
         env: &'env Env,
-        #[napi(ts_arg_type = "string | Uint8Array")] value: Bytes,
-        item: ItemDescription,
+        items: Vec<ItemDescription>,
+        traceparent: String,
         cancel: Option<&Cancel>,
-    ) -> Result<PromiseRaw<'env, bool>> {
-        let mut options = queue::ItemOptions::new();
-        if let Some(priority) = item.priority {
-            options = options.priority(sixteen_bits("priority", priority)?);
-        }
-        if let Some(name) = item.name {
-            options = options.name(name.0);
-        }
-        if let Some(key) = item.idempotency_key {
-            options = options.idempotency_key(key.0);
-        }
-        if let Some(delay) = item.delay_ms {
-            options = options.delay(milliseconds(delay)?);
-        }
-        self.run(env, cancel, |queue| async move {
-            queue.put_with(value.0, options).await
-        })
+    ) -> Result<PromiseRaw<'env, Vec<Option<String>>>> {
+        let items = items.into_iter().map(|item| item.into_item(&traceparent));
+        let items = items.collect::<Result<_>>()?;
+        self.run(
+            env,
+            cancel,
+            |queue| async move { queue.put_all(items).await },
+        )
     }
 
     /// Waits for the next item and claims it.
@@ -258,21 +296,68 @@ impl Queue {
         self.run(env, cancel, |queue| async move { queue.status().await })
     }
 
-    /// The items that were set aside.
+    /// The first items in a state.
     #[napi]
-    pub fn dead_letters<'env>(
+    pub fn items<'env>(
         &self,
         env: &'env Env,
+        #[napi(ts_arg_type = "string")] state: Text,
         limit: f64,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Vec<QueueItem<'env>>>> {
         let limit = count("limit", limit)?;
         self.run(env, cancel, |queue| async move {
-            queue.dead_letters(limit).await
+            queue.items(state.0.parse()?, limit).await
         })
     }
 
-    /// Returns those items to the queue; gives how many.
+    /// Makes an item ready now; gives whether the queue has it.
+    #[napi]
+    pub fn retry<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] id: Text,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, bool>> {
+        self.run(env, cancel, |queue| async move { queue.retry(&id.0).await })
+    }
+
+    /// Deletes an item; gives whether the queue had it.
+    #[napi]
+    pub fn remove<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] id: Text,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, bool>> {
+        self.run(
+            env,
+            cancel,
+            |queue| async move { queue.remove(&id.0).await },
+        )
+    }
+
+    /// Stops the deliveries.
+    #[napi]
+    pub fn pause<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        self.run(env, cancel, |queue| async move { queue.pause().await })
+    }
+
+    /// Ends a pause.
+    #[napi]
+    pub fn resume<'env>(
+        &self,
+        env: &'env Env,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, ()>> {
+        self.run(env, cancel, |queue| async move { queue.resume().await })
+    }
+
+    /// Returns the dead letters to the queue; gives how many.
     #[napi]
     pub fn requeue_dead_letters<'env>(
         &self,

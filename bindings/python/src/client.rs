@@ -324,6 +324,13 @@ impl Core {
         Ok(self.client()?.may_retry(service))
     }
 
+    fn queues(&self, prefix: String) -> PyResult<Operation> {
+        self.run(
+            |client| async move { client.queues(prefix).await },
+            crate::operation::object,
+        )
+    }
+
     fn list_services(&self, namespace: Option<String>) -> PyResult<Operation> {
         self.run(
             |client| async move { client.list_services(namespace.as_deref()).await },

@@ -120,6 +120,14 @@ impl Guard {
         result.map_err(|error| raise(&error))
     }
 
+    fn set_rejected(&self) -> PyResult<()> {
+        self.fence().map(|fence| fence.set_rejected())
+    }
+
+    fn set_postponed(&self) -> PyResult<()> {
+        self.fence().map(|fence| fence.set_postponed())
+    }
+
     fn interrupt(&self) -> PyResult<()> {
         self.fence().map(|fence| fence.interrupt())
     }

@@ -12,6 +12,35 @@ use crate::per_process::PerProcess;
 use crate::runner::{PendingTurn, Runner};
 use crate::values;
 
+/// A value, with its priority, name, idempotency key, delay and `traceparent`.
+type NewItem<'py> = (
+    Bytes,
+    Option<Bound<'py, PyAny>>,
+    Option<String>,
+    Option<String>,
+    Option<Seconds>,
+    String,
+);
+
+fn new_item(
+    (value, priority, name, key, delay, trace): NewItem<'_>,
+) -> PyResult<(Vec<u8>, ItemOptions)> {
+    let mut options = ItemOptions::new().traceparent(trace);
+    if let Some(delay) = delay {
+        options = options.delay(duration(delay)?);
+    }
+    if let Some(priority) = priority {
+        options = options.priority(count("priority", &priority)?);
+    }
+    if let Some(name) = name {
+        options = options.name(name);
+    }
+    if let Some(key) = key {
+        options = options.idempotency_key(key);
+    }
+    Ok((value.0, options))
+}
+
 /// A queue with its settings.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Queue(PerProcess<queue::Queue>);
@@ -22,14 +51,13 @@ impl Queue {
     fn new(
         core: &Core,
         name: String,
-        priority: &Bound<'_, PyAny>,
         ttl: Seconds,
         max_deliveries: Option<&Bound<'_, PyAny>>,
         opens_at_size: Option<&Bound<'_, PyAny>>,
         opens_on_item: Option<String>,
         opens_on_release: &Bound<'_, PyAny>,
     ) -> PyResult<Self> {
-        let (ttl, priority) = (duration(ttl)?, boolean("priority", priority)?);
+        let ttl = duration(ttl)?;
         let max_deliveries = max_deliveries
             .map(|value| count("max_deliveries", value))
             .transpose()?;
@@ -39,9 +67,6 @@ impl Queue {
         let opens_on_release = boolean("opens_on_release", opens_on_release)?;
         core.per_process(move |client| {
             let mut queue = client.queue(name.clone()).ttl(ttl);
-            if priority {
-                queue = queue.priority();
-            }
             if let Some(deliveries) = max_deliveries {
                 queue = queue.max_deliveries(deliveries);
             }
@@ -59,31 +84,18 @@ impl Queue {
         .map(Self)
     }
 
-    fn put(
-        &self,
-        value: Bytes,
-        priority: Option<&Bound<'_, PyAny>>,
-        name: Option<String>,
-        idempotency_key: Option<String>,
-        delay: Option<Seconds>,
-    ) -> PyResult<Operation> {
-        let mut options = ItemOptions::new();
-        if let Some(delay) = delay {
-            options = options.delay(duration(delay)?);
-        }
-        if let Some(priority) = priority {
-            options = options.priority(count("priority", priority)?);
-        }
-        if let Some(name) = name {
-            options = options.name(name);
-        }
-        if let Some(key) = idempotency_key {
-            options = options.idempotency_key(key);
-        }
+    fn put(&self, item: NewItem<'_>) -> PyResult<Operation> {
+        let (value, options) = new_item(item)?;
         self.0.run(
-            |queue| async move { queue.put_with(value.0, options).await },
+            |queue| async move { queue.put_with(value, options).await },
             object,
         )
+    }
+
+    fn put_all(&self, items: Vec<NewItem<'_>>) -> PyResult<Operation> {
+        let items = items.into_iter().map(new_item).collect::<PyResult<_>>()?;
+        self.0
+            .run(|queue| async move { queue.put_all(items).await }, object)
     }
 
     fn claim(&self, timeout: Option<Seconds>, limits: &Limits) -> PyResult<Operation> {
@@ -125,12 +137,32 @@ impl Queue {
         )
     }
 
-    fn dead_letters(&self, limit: &Bound<'_, PyAny>) -> PyResult<Operation> {
+    fn items(&self, state: String, limit: &Bound<'_, PyAny>) -> PyResult<Operation> {
         let limit = count("limit", limit)?;
         self.0.run(
-            |queue| async move { queue.dead_letters(limit).await },
+            |queue| async move { queue.items(state.parse()?, limit).await },
             values::queue_items,
         )
+    }
+
+    fn retry(&self, id: String) -> PyResult<Operation> {
+        self.0
+            .run(|queue| async move { queue.retry(&id).await }, object)
+    }
+
+    fn remove(&self, id: String) -> PyResult<Operation> {
+        self.0
+            .run(|queue| async move { queue.remove(&id).await }, object)
+    }
+
+    fn pause(&self) -> PyResult<Operation> {
+        let queue = self.0.cloned()?;
+        Ok(Operation::unit(async move { queue.pause().await }))
+    }
+
+    fn resume(&self) -> PyResult<Operation> {
+        let queue = self.0.cloned()?;
+        Ok(Operation::unit(async move { queue.resume().await }))
     }
 
     fn requeue_dead_letters(&self) -> PyResult<Operation> {

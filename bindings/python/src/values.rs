@@ -339,6 +339,11 @@ pub(crate) fn queue_item(py: Python<'_>, item: &Item) -> Object {
         item.priority,
         item.deliveries,
         item.last_error.as_deref(),
+        &item.id,
+        item.traceparent.as_deref(),
+        item.age.map(|age| age.as_secs_f64()),
+        item.due_in.map(|left| left.as_secs_f64()),
+        item.holder.as_deref(),
     );
     classes(py)?.queue_item.call1(py, fields)
 }
@@ -355,6 +360,7 @@ pub(crate) fn queue_status(py: Python<'_>, status: QueueStatus) -> Object {
         status.waiting,
         status.open,
         status.delayed,
+        status.paused,
     );
     classes(py)?.queue_status.call1(py, fields)
 }

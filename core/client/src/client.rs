@@ -32,7 +32,7 @@ use crate::engine::promotion::Site;
 use crate::error::Operation;
 use crate::holding::{Closing, Holds};
 use crate::metrics::{Counters, Metrics};
-use crate::queue::Markers;
+use crate::queue::Senders;
 
 /// A connection to a Quorate or etcd cluster: cheap to clone, safe to share between tasks.
 ///
@@ -68,7 +68,7 @@ pub(crate) struct Inner {
     pub(crate) holds: Holds,
     pub(crate) watches: WatchHub,
     pub(crate) announcer: Announcer,
-    pub(crate) markers: Markers,
+    pub(crate) senders: Senders,
     pub(crate) barrier_waiters: Waiters,
     /// Seeded so that a forked process, which starts with a copy of everything, draws otherwise.
     rng: Mutex<fastrand::Rng>,
@@ -158,7 +158,7 @@ impl Client {
                 leases,
                 holds: Holds::default(),
                 watches,
-                markers: Markers::default(),
+                senders: Senders::default(),
                 barrier_waiters: Waiters::default(),
                 announcer,
                 next_lease_id: AtomicI64::new(rng.i64(1..1 << 62)),

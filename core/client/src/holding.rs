@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_proto::v1::queue_finish::Verb;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -98,6 +99,10 @@ pub(crate) struct Verdict {
     pub(crate) error: Option<String>,
     /// How long a released item waits for its next delivery.
     pub(crate) delay: Option<Duration>,
+    /// How a claim ends unless it is acknowledged; by default it is released.
+    pub(crate) verb: Option<Verb>,
+    /// Whether the job's lane goes on, and so wants the next item.
+    pub(crate) continues: bool,
 }
 
 impl Hold {
@@ -131,6 +136,11 @@ impl Hold {
             None | Some(BLOCK_ENDED) if !self.lease.is_lost() => Standing::Held,
             _ => Standing::Lost,
         }
+    }
+
+    /// The cause of the loss, if one was signalled.
+    pub(crate) fn loss(&self) -> Option<Cause> {
+        self.state().loss()
     }
 
     /// The cause of the loss, if the work has not ended since.
@@ -266,20 +276,12 @@ impl Holding {
         self.fence().hold.token
     }
 
-    pub(crate) fn lease(&self) -> i64 {
-        self.lease.id()
-    }
-
     pub(crate) fn is_lost(&self) -> bool {
         self.fence().hold.is_lost()
     }
 
     pub(crate) fn lost_error(&self) -> Error {
         self.fence().hold.lost_error()
-    }
-
-    pub(crate) fn remaining(&self) -> Duration {
-        self.lease.status().remaining()
     }
 
     /// From now on the key's deletion is no loss, and fenced writes fail.

@@ -58,6 +58,26 @@ impl Lease {
         &self.status
     }
 
+    /// A lease that another request grants. Dropping it revokes it.
+    pub(crate) fn unasked(inner: &Arc<Inner>, ttl: Duration) -> Self {
+        let seconds = whole_seconds(ttl).unwrap_or(1);
+        Self {
+            inner: inner.clone(),
+            id: inner.new_lease_id(),
+            ttl: Duration::from_secs(seconds.unsigned_abs()),
+            status: LeaseStatus::new(),
+            held: true,
+        }
+    }
+
+    /// Renews it from now on. The request that has granted it was `sent` then.
+    pub(crate) fn begin(&self, sent: Duration) {
+        // Read after the response, which may itself have revealed a new cluster.
+        let cluster_replaced = self.inner.calls.servers().cluster_replaced();
+        (self.status).granted(sent.saturating_add(self.ttl), cluster_replaced);
+        (self.inner.leases).add(self.id, self.ttl, sent, self.status.clone());
+    }
+
     /// A handle for one more guard. Dropping it leaves the lease alone.
     pub(crate) fn share(&self) -> Self {
         Self {
@@ -197,15 +217,9 @@ fn whole_seconds(ttl: Duration) -> Result<i64, Error> {
 pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Error> {
     let seconds = whole_seconds(ttl)?;
     loop {
-        let id = inner.new_lease_id();
         // From here on, dropping this future revokes the lease it may have made.
-        let mut lease = Lease {
-            inner: inner.clone(),
-            id,
-            ttl: Duration::from_secs(seconds.unsigned_abs()),
-            status: LeaseStatus::new(),
-            held: true,
-        };
+        let mut lease = Lease::unasked(inner, ttl);
+        let id = lease.id;
         let operation = Operation::plain("grant lease");
         if !inner.leases.ask(id) {
             lease.held = false;
@@ -243,11 +257,7 @@ pub(crate) async fn grant(inner: &Arc<Inner>, ttl: Duration) -> Result<Lease, Er
                 return Err(error);
             }
         }
-        // Read after the response, which may itself have revealed a new cluster.
-        let cluster_replaced = inner.calls.servers().cluster_replaced();
-        let status = lease.status.clone();
-        status.granted(sent.saturating_add(lease.ttl), cluster_replaced);
-        inner.leases.add(id, lease.ttl, sent, status);
+        lease.begin(sent);
         return Ok(lease);
     }
 }

@@ -67,6 +67,9 @@ pub mod runner;
 pub mod schedule;
 mod security;
 mod status;
+#[cfg(not(any(feature = "reqwest", feature = "tonic", feature = "tower")))]
+#[path = "no_trace.rs"]
+mod trace;
 mod traffic;
 mod waiting;
 pub mod watch;
@@ -79,6 +82,8 @@ pub mod raw {
     pub use crate::error::denial;
 }
 
+#[cfg(any(feature = "reqwest", feature = "tonic", feature = "tower"))]
+use adapters::trace;
 pub use admission::{Admission, Refusal, ServicePolicy};
 pub use builder::Builder;
 pub use client::Client;

@@ -132,7 +132,7 @@ type Ending = Box<
 #[must_use = "a dropped guard releases the lock"]
 pub struct LockGuard {
     fence: Fence,
-    /// Empty once a loop has ended the guard of an abandoned job.
+    /// Empty once the guard has ended in place, as that of an abandoned job does.
     held: Arc<Mutex<Option<Held>>>,
 }
 
@@ -174,7 +174,7 @@ impl LockGuard {
         WeakGuard { fence, held }
     }
 
-    fn take(self) -> Result<Held, Error> {
+    fn take(&self) -> Result<Held, Error> {
         let held = self.held.lock().take();
         held.ok_or_else(|| self.fence.hold.lost_error())
     }
@@ -295,6 +295,15 @@ impl LockGuard {
     /// [`ErrorCode::LockLost`](crate::ErrorCode) if it was lost before; `Unavailable` or `Timeout`
     /// if no server answers: it is then released in the background, by its time to live at the latest.
     pub async fn unlock(self) -> Result<(), Error> {
+        self.unlock_in_place().await
+    }
+
+    /// Whether nothing has ended the guard yet.
+    pub(crate) fn is_open(&self) -> bool {
+        self.held.lock().is_some()
+    }
+
+    pub(crate) async fn unlock_in_place(&self) -> Result<(), Error> {
         let held = self.take()?;
         match held.on_unlock {
             Some(unlock) => unlock(held.holding, None).await,

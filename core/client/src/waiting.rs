@@ -11,6 +11,7 @@ use std::time::Duration;
 use antidote::Mutex;
 use futures::TryFutureExt;
 use quorate_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use quorate_proto::queue::NEEDS_VERSION;
 use quorate_types::{Error, ErrorCode};
 
 use crate::client::Inner;
@@ -318,11 +319,12 @@ where
     }
 }
 
-/// Whether a `run` outlasts this error: a retry can cure it, a promotion is to come, or the password file has yet to
+/// Whether a `run` outlasts this error: a retry can cure it, a promotion or an upgrade is to come, or the password file has yet to
 /// follow a new password.
 pub(crate) fn may_pass(inner: &Inner, error: &Error) -> bool {
     error.is_retryable()
         || is_standby(error)
+        || error.message().contains(NEEDS_VERSION)
         || (error.code() == ErrorCode::Unauthenticated
             && inner.calls.servers().dialer().awaits_password())
 }

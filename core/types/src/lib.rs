@@ -19,6 +19,7 @@ pub mod latency;
 pub mod list;
 pub mod origin;
 pub mod printable;
+pub mod recipe;
 pub mod selector;
 pub mod service;
 pub mod status;

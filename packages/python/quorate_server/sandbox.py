@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 import uuid
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from datetime import datetime, timezone
 from functools import partial
 from time import monotonic, sleep
 
-from quorate import ClosedError, KeyValue, Op, QuorateTimeoutError, UnavailableError, _quorate
+from quorate import ClosedError, FailedPreconditionError, KeyValue, Op, QuorateTimeoutError, UnavailableError, _quorate
 from quorate._base import BaseClient
 from quorate._config import _BaseConfig
 from quorate._handles import Fenced, Registered
@@ -106,6 +106,26 @@ class Sandbox:
         if outcome != "succeeded":
             raise RuntimeError(f"the job {name!r} has failed for {scheduled}: {error or outcome}")
         return scheduled
+
+    def drain(self, name: str) -> None:
+        """Waits until the application has finished all items of a queue, and skips their delays.
+
+        Raises `RuntimeError` if the queue then has dead letters.
+        """
+        self._reject_cut()
+        queue = self._direct.queue(name)
+
+        def is_empty() -> bool:
+            for item in queue.items("delayed"):
+                # It has become due, and is claimed.
+                with suppress(FailedPreconditionError):
+                    queue.retry(item.id)
+            status = queue.status()
+            return not (status.ready or status.claimed or status.delayed)
+
+        self._until(f"the application to finish the items of queue {name!r}", is_empty)
+        if dead := queue.dead_letters(1):
+            raise RuntimeError(f"an item of queue {name!r} has failed: {dead[0].last_error}")
 
     def take(self, group: str, partition: str | int) -> bytes | None:
         """Makes the application hand a partition of `group` over, and returns its checkpoint when its job has returned.

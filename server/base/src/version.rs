@@ -12,7 +12,9 @@ pub const ETCD_VERSION: &str = "3.7.0";
 /// The oldest version that this binary runs at. Stored data of older ones opens.
 pub const FLOOR: u32 = 8;
 /// The newest version that this binary supports.
-pub const SUPPORTED: u32 = 8;
+pub const SUPPORTED: u32 = 9;
+/// The first version whose log has the commands of queues.
+pub const QUEUES: u32 = 9;
 
 /// The peer protocol that members speak at a cluster version.
 pub const fn protocol(version: u32) -> u32 {

@@ -18,6 +18,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::role_json;
 use quorate_server_base::role_json::UNBOUNDED;
 use quorate_store::prefix_end;
+use quorate_types::recipe::{check_name, state_prefix};
 use serde_json::{Value, json};
 use tonic::Request;
 use tonic::metadata::MetadataValue;
@@ -31,6 +32,8 @@ Examples:
   quorate role add shop
   quorate role grant-permission shop readwrite /shop/ --prefix
       Read and write the keys below /shop/, and use locks and elections there
+  quorate role grant-permission shop readwrite orders --queue
+      Put and consume the items of the queue orders
   quorate role grant-service shop discover,register shop- --prefix
       Discover and register the services whose names start with shop-
   quorate role grant-service operators discover,operate '*' --all-namespaces
@@ -136,6 +139,9 @@ pub struct Keys {
     /// All keys from KEY on, in byte order
     #[arg(long)]
     from_key: bool,
+    /// All keys of the queue that is named KEY
+    #[arg(long, conflicts_with_all = ["end", "prefix", "from_key"])]
+    queue: bool,
 }
 
 #[derive(Args, Debug)]
@@ -179,38 +185,40 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
             keys,
             grant,
         } => {
-            let (key, range_end) = keys.range()?;
             let perm_type = match permission {
                 KeyRight::Read => Type::Read,
                 KeyRight::Write => Type::Write,
                 KeyRight::Readwrite => Type::Readwrite,
             };
-            let request = AuthRoleGrantPermissionRequest {
-                name: name.clone(),
-                perm: Some(Permission {
-                    perm_type: perm_type.into(),
-                    key,
-                    range_end,
-                }),
-            };
-            server
-                .call(server.admin.role_grant_permission(grant.request(request)))
-                .await?;
+            for (key, range_end) in keys.ranges()? {
+                let request = AuthRoleGrantPermissionRequest {
+                    name: name.clone(),
+                    perm: Some(Permission {
+                        perm_type: perm_type.into(),
+                        key,
+                        range_end,
+                    }),
+                };
+                server
+                    .call(server.admin.role_grant_permission(grant.request(request)))
+                    .await?;
+            }
             (name, "updated")
         }
         RoleCommand::RevokePermission {
             role: Role { name },
             keys,
         } => {
-            let (key, range_end) = keys.range()?;
-            let request = AuthRoleRevokePermissionRequest {
-                role: name.clone(),
-                key,
-                range_end,
-            };
-            server
-                .call(server.admin.role_revoke_permission(request))
-                .await?;
+            for (key, range_end) in keys.ranges()? {
+                let request = AuthRoleRevokePermissionRequest {
+                    role: name.clone(),
+                    key,
+                    range_end,
+                };
+                server
+                    .call(server.admin.role_revoke_permission(request))
+                    .await?;
+            }
             (name, "updated")
         }
         RoleCommand::GrantService {
@@ -330,7 +338,22 @@ fn service_rights(text: &str) -> Result<ServicePermission, String> {
     Ok(rights)
 }
 
+/// A key and an end, as in requests.
+type KeyRange = (Vec<u8>, Vec<u8>);
+
 impl Keys {
+    fn ranges(self) -> Result<Vec<KeyRange>, Failure> {
+        if !self.queue {
+            return Ok(vec![self.range()?]);
+        }
+        let name = self.key.to_string_lossy();
+        check_name("queue", &name).map_err(|error| crate::failure(&error))?;
+        let prefixes = [format!("{name}/"), state_prefix("queue", &name)];
+        Ok(prefixes
+            .map(|prefix| role_json::prefix_range(prefix.into()))
+            .into())
+    }
+
     /// The key and the range's end, as etcdctl sends them.
     fn range(self) -> Result<(Vec<u8>, Vec<u8>), Failure> {
         let key = self.key.into_vec();

@@ -58,6 +58,7 @@ mod overrides;
 mod permitted;
 mod policies;
 mod probe_target;
+mod queues;
 mod quotas;
 mod range_stream;
 mod recent;

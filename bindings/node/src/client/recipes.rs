@@ -30,6 +30,19 @@ impl Core {
         Queue::new(&self.deliveries, self.client.queue(name.0), settings)
     }
 
+    /// The names of the queues with this prefix.
+    #[napi]
+    pub fn queues<'env>(
+        &self,
+        env: &'env Env,
+        #[napi(ts_arg_type = "string")] prefix: Text,
+        cancel: Option<&Cancel>,
+    ) -> Result<PromiseRaw<'env, Vec<String>>> {
+        self.run(env, cancel, |client| async move {
+            client.queues(prefix.0).await
+        })
+    }
+
     /// A job and its times.
     #[napi]
     pub fn schedule(

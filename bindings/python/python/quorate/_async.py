@@ -257,8 +257,12 @@ class AsyncClient(BaseClient):
         the stored setting, and a different one makes calls raise ``ConflictError``.
         """
         conditions = opens_at_size, opens_on_item, opens_on_release
-        queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
+        queue = _quorate.Queue(self._core, name, ttl, max_deliveries, *conditions)
         return AsyncQueue(self._core, name, queue, limits)
+
+    async def queues(self, prefix: str = "") -> list[str]:
+        """The names of the queues that have this prefix, and which the user may read."""
+        return await _loop.run(self._core.queues(prefix))
 
     def barrier(self, name: str) -> AsyncBarrier:
         """A barrier, at which programs wait while it is set or held."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 
@@ -115,3 +115,26 @@ def opentelemetry_baggage(known: Mapping[str, object]) -> str:
 def _opentelemetry_entries() -> Mapping[str, object]:
     # A program that has not imported the module has no entries, and need not pay for the import.
     return getattr(sys.modules.get("opentelemetry.baggage"), "get_all", dict)()
+
+
+def current_traceparent() -> str:
+    """The header of OpenTelemetry's active span, or else of the request being served; empty if there is none."""
+    if (trace := sys.modules.get("opentelemetry.trace")) and (
+        span := trace.get_current_span().get_span_context()
+    ).is_valid:
+        return f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"
+    return current().trace.get("traceparent", "")
+
+
+@contextmanager
+def continuing(traceparent: str) -> Iterator[None]:
+    """Runs a block in the trace that the header names."""
+    headers = {"traceparent": traceparent}
+    with ExitStack() as stack:
+        stack.enter_context(enter(replace(current(), trace=headers)))
+        if "opentelemetry.trace" in sys.modules:
+            from opentelemetry.context import attach, detach, get_current
+            from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+            stack.callback(detach, attach(TraceContextTextMapPropagator().extract(headers, get_current())))
+        yield

@@ -2,25 +2,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterable
+from contextlib import nullcontext, suppress
 from functools import partial
+from typing import Literal
 
 from quorate import _loop, _quorate
 from quorate._async_handles import AsyncWork, Entering, check_in_task
+from quorate._context import continuing, current_traceparent
 from quorate._errors import ForkedClientError
 from quorate._handles import Fenced
-from quorate._jobs import summary
+from quorate._jobs import await_job, summary
 from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import hand_over
 from quorate._runner import Tasks, Threads
 from quorate._sync_handles import Work, check_on_thread
-from quorate._values import Duration, QueueItem, QueueStatus
+from quorate._values import Duration, NewItem, QueueItem, QueueStatus
+
+ItemState = Literal["ready", "claimed", "delayed", "dead"]
 
 
 class _Claimed(Fenced):
     _consequence = "the item was returned to its queue"
     _item: QueueItem
+
+    @property
+    def id(self) -> str:
+        """The item's id."""
+        return self._item.id
+
+    @property
+    def traceparent(self) -> str | None:
+        """The W3C header of the trace in which the item was put. ``Queue.run`` continues that trace."""
+        return self._item.traceparent
 
     @property
     def value(self) -> bytes:
@@ -33,7 +47,7 @@ class _Claimed(Fenced):
 
     @property
     def priority(self) -> int:
-        """Lower numbers come first; 0 in a FIFO queue."""
+        """Lower numbers come first."""
         return self._item.priority
 
     @property
@@ -51,6 +65,14 @@ class _Claimed(Fenced):
             self._guard.set_delay(delay)
         if error is not None:
             self._guard.set_error(summary(error))
+
+    def _prepare_rejection(self, error: BaseException | str) -> None:
+        self._prepare_release(None, error)
+        self._guard.set_rejected()
+
+    def _prepare_postponement(self, delay: Duration) -> None:
+        self._guard.set_delay(delay)
+        self._guard.set_postponed()
 
     def _releases_later(self, error: BaseException | None) -> bool:
         # Every block ends here, also one whose release is put off.
@@ -81,6 +103,16 @@ class Claim(_Claimed, Work):
         self._prepare_release(delay, error)
         self._give_up()
 
+    def reject(self, error: BaseException | str) -> None:
+        """Sets the item aside as a dead letter now, because no retry can help."""
+        self._prepare_rejection(error)
+        self._give_up()
+
+    def postpone(self, delay: Duration) -> None:
+        """Returns the item after ``delay`` seconds. This delivery does not count."""
+        self._prepare_postponement(delay)
+        self._give_up()
+
 
 class AsyncClaim(_Claimed, AsyncWork):
     """A ``Claim`` for asyncio."""
@@ -100,6 +132,28 @@ class AsyncClaim(_Claimed, AsyncWork):
         self._prepare_release(delay, error)
         await self._give_up()
 
+    async def reject(self, error: BaseException | str) -> None:
+        """See ``Claim.reject``."""
+        self._prepare_rejection(error)
+        await self._give_up()
+
+    async def postpone(self, delay: Duration) -> None:
+        """See ``Claim.postpone``."""
+        self._prepare_postponement(delay)
+        await self._give_up()
+
+
+def _traced(job: Callable[[Claim], object], claim: Claim) -> object:
+    if claim.traceparent is None:
+        return job(claim)
+    with continuing(claim.traceparent):
+        return job(claim)
+
+
+async def _traced_task(job: Callable[[AsyncClaim], object], claim: AsyncClaim) -> object:
+    with continuing(claim.traceparent) if claim.traceparent else nullcontext():
+        return await await_job(job, claim)
+
 
 class _BaseQueue:
     def __init__(self, core: _quorate.Core, name: str, queue: _quorate.Queue, limits: HoldLimits | None = None) -> None:
@@ -113,6 +167,19 @@ class _BaseQueue:
         so any thread and a signal handler can call it."""
         self._queue.stop()
 
+    def _put_all(self, items: Iterable[str | bytes | NewItem]) -> _quorate.Operation[list[str | None]]:
+        if isinstance(items, str | bytes):
+            raise TypeError("put_all takes many items; pass a list, or use put")
+        trace = current_traceparent()
+        return self._queue.put_all(
+            [
+                (item.value, item.priority, item.name, item.idempotency_key, item.delay, trace)
+                if isinstance(item, NewItem)
+                else (item, None, None, None, None, trace)
+                for item in items
+            ]
+        )
+
 
 class Queue(_BaseQueue):
     """A work queue: each item is delivered until a consumer acknowledges it. Thread-safe."""
@@ -125,14 +192,14 @@ class Queue(_BaseQueue):
         name: str | None = None,
         idempotency_key: str | None = None,
         delay: Duration | None = None,
-    ) -> bool:
-        """Adds an item. Returns ``False`` and adds nothing if ``idempotency_key`` was used recently.
+    ) -> str | None:
+        """Adds an item, and returns its id. Returns ``None`` and adds nothing if ``idempotency_key`` was used recently.
 
-        ``priority``: 0 to 65535 in a priority queue; lower numbers come first.
+        ``priority``: 0 to 65535; lower numbers come first.
         ``name``: for the consumer, and for ``opens_on_item``.
         ``delay``: seconds until it is delivered.
         """
-        return self._queue.put(value, priority, name, idempotency_key, delay).wait()
+        return self._queue.put((value, priority, name, idempotency_key, delay, current_traceparent())).wait()
 
     def run(
         self,
@@ -154,7 +221,9 @@ class Queue(_BaseQueue):
         once the client is closed.
         """
         limits = start_limits(self._limits, check_on_thread)
-        Threads(self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
+        Threads(
+            self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, partial(_traced, job)
+        ).run()
 
     def claim(self, *, timeout: Duration | None = None, keep: bool = True) -> Claim:
         """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
@@ -173,9 +242,33 @@ class Queue(_BaseQueue):
         """Counts the items and the waiting consumers."""
         return self._queue.status().wait()
 
+    def put_all(self, items: Iterable[str | bytes | NewItem]) -> list[str | None]:
+        """Adds many items in order, in few requests. Returns for each what ``put`` would."""
+        return self._put_all(items).wait()
+
+    def items(self, state: ItemState = "ready", limit: int = 100) -> tuple[QueueItem, ...]:
+        """The first ``limit`` items in a state; at most 1000."""
+        return self._queue.items(state, limit).wait()
+
+    def retry(self, id: str) -> bool:
+        """Makes a delayed item or a dead letter ready now. Returns whether the queue has the item."""
+        return self._queue.retry(id).wait()
+
+    def remove(self, id: str) -> bool:
+        """Deletes an item in any state. Returns whether the queue had it."""
+        return self._queue.remove(id).wait()
+
+    def pause(self) -> None:
+        """Delivers no item until ``resume``. Puts and running jobs go on."""
+        self._queue.pause().wait()
+
+    def resume(self) -> None:
+        """Ends a pause."""
+        self._queue.resume().wait()
+
     def dead_letters(self, limit: int = 100) -> tuple[QueueItem, ...]:
         """The first ``limit`` items that were set aside; at most 1000."""
-        return self._queue.dead_letters(limit).wait()
+        return self._queue.items("dead", limit).wait()
 
     def requeue_dead_letters(self) -> int:
         """Makes the items that were set aside ready again, with no deliveries; returns how many."""
@@ -186,7 +279,7 @@ class Queue(_BaseQueue):
         return self._queue.purge().wait()
 
     def reset(self) -> None:
-        """Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed."""
+        """Allows new settings. Items stay, and a closed queue stays closed."""
         self._queue.reset().wait()
 
 
@@ -201,9 +294,9 @@ class AsyncQueue(_BaseQueue):
         name: str | None = None,
         idempotency_key: str | None = None,
         delay: Duration | None = None,
-    ) -> bool:
+    ) -> str | None:
         """See ``Queue.put``."""
-        return await _loop.run(self._queue.put(value, priority, name, idempotency_key, delay))
+        return await _loop.run(self._queue.put((value, priority, name, idempotency_key, delay, current_traceparent())))
 
     async def run(
         self,
@@ -221,7 +314,7 @@ class AsyncQueue(_BaseQueue):
         """
         limits = start_limits(self._limits, check_in_task)
         runner = self._queue.runner(concurrency, retry_delay, max_retry_delay, limits)
-        await Tasks(runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
+        await Tasks(runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), partial(_traced_task, job)).run()
 
     def claim(
         self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = True
@@ -244,9 +337,33 @@ class AsyncQueue(_BaseQueue):
         """See ``Queue.status``."""
         return await _loop.run(self._queue.status())
 
+    async def put_all(self, items: Iterable[str | bytes | NewItem]) -> list[str | None]:
+        """See ``Queue.put_all``."""
+        return await _loop.run(self._put_all(items))
+
+    async def items(self, state: ItemState = "ready", limit: int = 100) -> tuple[QueueItem, ...]:
+        """See ``Queue.items``."""
+        return await _loop.run(self._queue.items(state, limit))
+
+    async def retry(self, id: str) -> bool:
+        """See ``Queue.retry``."""
+        return await _loop.run(self._queue.retry(id))
+
+    async def remove(self, id: str) -> bool:
+        """See ``Queue.remove``."""
+        return await _loop.run(self._queue.remove(id))
+
+    async def pause(self) -> None:
+        """See ``Queue.pause``."""
+        await _loop.run(self._queue.pause())
+
+    async def resume(self) -> None:
+        """See ``Queue.resume``."""
+        await _loop.run(self._queue.resume())
+
     async def dead_letters(self, limit: int = 100) -> tuple[QueueItem, ...]:
         """See ``Queue.dead_letters``."""
-        return await _loop.run(self._queue.dead_letters(limit))
+        return await _loop.run(self._queue.items("dead", limit))
 
     async def requeue_dead_letters(self) -> int:
         """See ``Queue.requeue_dead_letters``."""

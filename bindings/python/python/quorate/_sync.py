@@ -214,20 +214,25 @@ class Client(BaseClient):
         opens_on_release: bool = False,
         limits: HoldLimits | None = None,
     ) -> Queue:
-        """A work queue. Keep the object and share it: it caches settings and leases.
+        """A work queue. Keep the object and share it: it reuses its leases.
 
-        ``priority``: deliver by priority, lower numbers first, instead of in the order of arrival.
+        ``priority``: has no effect, since every queue takes priorities.
         ``ttl``: seconds after which the item of a consumer that died is delivered again.
         ``max_deliveries``: deliveries after which an item is set aside; 10 by default.
         ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
         has so many items, an item of this name is put, or ``release()`` is called.
 
         All but ``ttl`` and ``limits`` are stored on first use. An option that is left out follows
-        the stored setting, and a different one makes calls raise ``ConflictError``.
+        the stored setting. Another ``max_deliveries`` replaces it, and other conditions make calls raise
+        ``ConflictError``.
         """
         conditions = opens_at_size, opens_on_item, opens_on_release
-        queue = _quorate.Queue(self._core, name, priority, ttl, max_deliveries, *conditions)
+        queue = _quorate.Queue(self._core, name, ttl, max_deliveries, *conditions)
         return Queue(self._core, name, queue, limits)
+
+    def queues(self, prefix: str = "") -> list[str]:
+        """The names of the queues that have this prefix, and which the user may read."""
+        return self._core.queues(prefix).wait()
 
     def barrier(self, name: str) -> Barrier:
         """A barrier, at which programs wait while it is set or held."""

@@ -268,12 +268,33 @@ class QueueItem:
 
     value: bytes
     name: str | None
-    #: Lower numbers come first; 0 in a FIFO queue.
+    #: Lower numbers come first.
     priority: int
     #: How often it was claimed.
     deliveries: int
     #: Why its last delivery has failed, if its consumer has said so or died; at most 1 KiB.
     last_error: str | None = field(default=None, compare=False)
+    #: Unique in its queue.
+    id: str = field(default="", compare=False)
+    #: The W3C header of the trace in which it was put.
+    traceparent: str | None = field(default=None, compare=False)
+    #: Seconds since its put, if that is known.
+    age: float | None = field(default=None, compare=False)
+    #: Seconds until its delay ends.
+    due_in: float | None = field(default=None, compare=False)
+    #: In a list of claimed items: the host and process id of its consumer.
+    holder: str | None = field(default=None, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class NewItem:
+    """An item for ``Queue.put_all``, with the options of ``Queue.put``."""
+
+    value: str | bytes
+    priority: int | None = None
+    name: str | None = None
+    idempotency_key: str | None = None
+    delay: Duration | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -290,6 +311,7 @@ class QueueStatus:
     open: bool
     #: Items whose delay has not ended.
     delayed: int = 0
+    paused: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ export function QueuePage({ name }: { name: string }) {
     <Page
       title={<Name value={name} />}
       crumbs={[{ label: 'Queues', href: '/queues' }]}
-      actions={<Button href={folderHref(`${name}/`)}>Browse its keys</Button>}
+      actions={<Button href={folderHref(page.data?.queues[0]?.state_prefix ?? `${name}/`)}>Browse its keys</Button>}
     >
       <StaleCopy of={page.data} />
       <Loaded query={page}>
@@ -53,7 +53,7 @@ export function QueuePage({ name }: { name: string }) {
   );
 }
 
-function Settings({ queue: { state_prefix } }: { queue: Schema<'Queue'> }) {
+function Settings({ queue: { state_prefix, paused } }: { queue: Schema<'Queue'> }) {
   const settings = useLiveQuery(['queue settings', state_prefix], async (signal) => {
     const read = (part: string) =>
       orNull(call(api.GET('/v1/key', { params: { query: { key: state_prefix + part } }, signal })));
@@ -64,10 +64,10 @@ function Settings({ queue: { state_prefix } }: { queue: Schema<'Queue'> }) {
   return (
     <Card title="Settings">
       <Loaded query={settings}>
-        {({ fields: { kind, max_deliveries, opens }, hasOpened }) => (
+        {({ fields: { max_deliveries, opens }, hasOpened }) => (
           <Facts
             items={[
-              ['Order', kind === 'priority' ? 'by priority' : 'first in, first out'],
+              ['Paused', paused ? 'yes' : 'no'],
               ['Deliveries of an item', `at most ${count(Number(max_deliveries ?? DEFAULT_MAX_DELIVERIES))}`],
               !!opens && ['Opens', <Text key="opens">{conditions(Object(opens))}</Text>],
               !!opens && ['Has opened', hasOpened ? 'yes' : 'not yet'],

@@ -40,6 +40,7 @@ mod span;
 pub mod tonic;
 #[cfg(feature = "tower")]
 pub mod tower;
+pub(crate) mod trace;
 
 pub use context::CallContext;
 pub use outgoing::RequestHead;

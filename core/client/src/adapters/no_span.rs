@@ -26,3 +26,9 @@ impl Span {
 pub(super) fn baggage() -> String {
     String::new()
 }
+
+pub(super) fn inject_active(_: &mut HeaderMap) {}
+
+pub(super) fn with_parent<F: Future>(_: HeaderMap, work: F) -> F {
+    work
+}

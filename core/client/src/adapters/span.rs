@@ -87,6 +87,20 @@ impl Span {
     }
 }
 
+/// Writes the trace context of the active span, if there is one.
+pub(super) fn inject_active(headers: &mut HeaderMap) {
+    get_text_map_propagator(|propagator| propagator.inject(&mut Headers(headers)));
+}
+
+/// Runs `work` with the span that the headers name as the parent of its own.
+pub(super) fn with_parent<F: Future>(
+    mut headers: HeaderMap,
+    work: F,
+) -> impl Future<Output = F::Output> {
+    let parent = get_text_map_propagator(|propagator| propagator.extract(&Headers(&mut headers)));
+    opentelemetry::trace::FutureExt::with_context(work, parent)
+}
+
 /// The span's name and the protocol's attributes. The URL has no query, which can hold secrets.
 fn of_call(service: &ServiceKey, call: &Outgoing, resends: usize) -> (String, Vec<KeyValue>) {
     let scheme = match call.protocol {

@@ -26,12 +26,12 @@ pub(crate) use self::waiters::Waiters;
 use crate::Client;
 use crate::driver::protocol::Mode;
 use crate::engine::barrier::conflict;
-use crate::engine::layout::check_name;
 use crate::engine::protocol::first;
 use crate::holding::{HoldLimits, Holding};
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lock::LockGuard;
 use crate::waiting::{Contact, Wait, patient_txn};
+use quorate_types::recipe::check_name;
 
 const KIND: &str = "barrier";
 

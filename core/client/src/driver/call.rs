@@ -125,6 +125,11 @@ impl Calls {
         self.counters.outages.load(Ordering::Relaxed)
     }
 
+    /// How many attempts of all calls were repeats.
+    pub(crate) fn retries(&self) -> u64 {
+        self.counters.retries.load(Ordering::Relaxed)
+    }
+
     fn count_outage<T>(&self, result: Result<T, CallError>) -> Result<T, CallError> {
         result.inspect_err(|CallError { error, .. }| {
             if is_outage(error) || is_standby(error) {

@@ -43,6 +43,7 @@ macro_rules! has_header {
 
 has_header!(
     quorate_proto::v1::ConfigEvent,
+    quorate_proto::v1::QueueOutcome,
     DeleteRangeResponse,
     LeaseGrantResponse,
     LeaseKeepAliveResponse,

@@ -12,7 +12,8 @@ use quorate_proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseRevokeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse,
     ResponseHeader, TxnRequest, TxnResponse, request_op,
 };
-use quorate_proto::v1::{call_answer, call_request};
+use quorate_proto::v1::queues_client::QueuesClient;
+use quorate_proto::v1::{QueueChange, QueueOutcome, call_answer, call_request};
 use tonic::{Response, Status};
 
 use super::call::{MAX_ANSWER, timed};
@@ -158,6 +159,7 @@ requests! {
     Txn(TxnRequest) -> TxnResponse, KvClient::txn, txn_access, if each_answers_few;
     LeaseGrant(LeaseGrantRequest) -> LeaseGrantResponse, LeaseClient::lease_grant, |_| Access::Read;
     LeaseRevoke(LeaseRevokeRequest) -> LeaseRevokeResponse, LeaseClient::lease_revoke, |_| Access::Write;
+    Queue(QueueChange) -> QueueOutcome, QueuesClient::change_queue, |_| Access::Write;
 }
 
 fn range_access(request: &RangeRequest) -> Access {

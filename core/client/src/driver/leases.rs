@@ -328,6 +328,13 @@ impl Renewal {
                 self.book.disconnected();
             }
             Command::Lost(id, loss) => {
+                let status = self.statuses.get(&id).filter(|status| !status.is_lost());
+                if let (Some(ttl), Loss::NotRenewed) =
+                    (status.and_then(|status| status.patience()), loss)
+                {
+                    // As if its renewal were due.
+                    return self.book.add(id, ttl, boot_time().saturating_sub(ttl / 3));
+                }
                 tracing::warn!(lease = format_args!("{id:x}"), ?loss, "lease lost");
                 count(&self.counters.leases_lost);
                 if matches!(loss, Loss::NotRenewed | Loss::ClusterReplaced) {

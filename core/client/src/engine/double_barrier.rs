@@ -65,7 +65,7 @@ fn is_data(ready: &KeyValue) -> bool {
 
 /// Rejects a name whose keys would be among the waiters of another double barrier.
 pub(crate) fn check_name(name: &str) -> Result<(), Error> {
-    super::layout::check_name("double barrier", name)?;
+    quorate_types::recipe::check_name("double barrier", name)?;
     if name.split('/').skip(1).any(|segment| segment == "waiters") {
         let message = format!("double barrier {name:?}: the segment \"waiters\" is reserved");
         return Err(Error::new(ErrorCode::InvalidArgument, message));

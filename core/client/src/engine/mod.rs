@@ -10,16 +10,15 @@ pub(crate) mod double_barrier;
 pub(crate) mod hold;
 pub(crate) mod installation;
 pub(crate) mod job;
-pub(crate) mod layout;
 pub(crate) mod leaders;
 pub(crate) mod leases;
 #[cfg(test)]
 pub(crate) mod model_store;
 pub(crate) mod once;
+pub(crate) mod pace;
 pub(crate) mod policies;
 pub(crate) mod promotion;
 pub(crate) mod protocol;
-pub(crate) mod queue;
 pub(crate) mod schedule;
 pub(crate) mod servers;
 pub(crate) mod session;

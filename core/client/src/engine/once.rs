@@ -16,11 +16,11 @@ use std::time::{Duration, SystemTime};
 use quorate_timetable::records::{DONE, RUNNING, RunRecord, encode, time_of};
 use quorate_types::{Error, ErrorCode};
 
-use super::layout::{check_name, state_prefix};
 use super::protocol::{Protocol, Step, field, first, object, ranges};
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, RangeResult, Txn, TxnResult,
 };
+use quorate_types::recipe::{check_name, state_prefix};
 
 /// The start of the year 10000, in Unix milliseconds.
 const END_OF_TIME: i64 = 253_402_300_800_000;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use antidote::Mutex;
 use futures::future::{OptionFuture, join_all};
+use quorate_proto::queue::{MAX_ERROR_BYTES, check_delay};
+use quorate_proto::v1::queue_finish::Verb;
 use quorate_types::Error;
 use tokio::time::sleep;
 
@@ -16,15 +18,11 @@ use super::{Hold, watch_over};
 use crate::client::Inner;
 use crate::driver::leases::{keep_renewing, renew, revoke_quietly};
 use crate::engine::hold::{BLOCK_ENDED, CLOSED, Event, State};
-use crate::engine::queue::item::check_delay;
 use crate::fence::Fence;
 use crate::notice::notice;
 
 /// The time after a loss at which work that still runs is reported.
 const LATE_WORK: Duration = Duration::from_secs(30);
-
-/// The most bytes of an error that are stored.
-const MAX_ERROR_BYTES: usize = 1024;
 
 /// The circumstances in which a client is closed. They decide what happens to its guards.
 #[derive(Clone, Copy, Debug)]
@@ -188,8 +186,19 @@ impl Fence {
     /// # Errors
     /// `InvalidArgument` above [`MAX_DELAY`](crate::queue::MAX_DELAY).
     pub fn set_delay(&self, delay: Duration) -> Result<(), Error> {
-        self.hold.verdict.lock().delay = Some(check_delay(delay)?);
+        check_delay(delay)?;
+        self.hold.verdict.lock().delay = Some(delay);
         Ok(())
+    }
+
+    /// A claim's release sets its item aside.
+    pub fn set_rejected(&self) {
+        self.hold.verdict.lock().verb = Some(Verb::Reject);
+    }
+
+    /// A claim's release does not count the delivery.
+    pub fn set_postponed(&self) {
+        self.hold.verdict.lock().verb = Some(Verb::Postpone);
     }
 
     /// Signals the loss to work that has outlived its block.

@@ -8,9 +8,9 @@ use quorate_types::{Error, ErrorCode};
 
 use super::checkpoint::{CheckpointKey, Saved, check_size};
 use super::{KIND, Partitions};
-use crate::engine::layout::check_name;
 use crate::kv::{Compare, Comparison, Op, OpResult, RangeOptions, Txn, TxnResult};
 use crate::waiting::{event, within};
+use quorate_types::recipe::check_name;
 
 /// Not a stable API.
 #[doc(hidden)]

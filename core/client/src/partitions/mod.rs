@@ -38,11 +38,11 @@ pub use self::checkpoint::MAX_CHECKPOINT_BYTES;
 pub use self::tenure::Partition;
 #[doc(hidden)]
 pub use self::tenure::Tenure;
-use crate::engine::layout::{check_name, state_prefix};
 use crate::kv::{KeyValue, OpResult, Txn, TxnResult, prefix_end, txn_call};
 use crate::lock::{DEFAULT_TTL, HoldLimits};
 use crate::runner::{Guard, Runner};
 use crate::{Client, Registration};
+use quorate_types::recipe::{check_name, state_prefix};
 
 /// How long the partitions of a worker with a stable name wait for its return, unless it states a grace period.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(30);

@@ -1,46 +1,52 @@
-//! A claimed item, and the two ways to end its claim.
+//! A claimed item, and the ways to end its claim.
 
 use std::fmt;
 use std::ops::Deref;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
+use antidote::Mutex;
 use bytes::Bytes;
-use quorate_types::{Error, ErrorCode};
-use tokio::task::JoinHandle;
+use quorate_proto::queue::{NO_CONSUMER, delay_ms};
+use quorate_proto::v1::queue_finish::Verb;
+use quorate_proto::v1::{QueueFinish, QueueItem};
+use quorate_types::Error;
+use quorate_types::recipe::state_prefix;
 
-use super::Queue;
-use super::run::Seat;
-use super::write_once::RESOLUTION_TIMEOUT;
-use crate::driver::call::closed;
+use super::consumer::{Ticket, or_closed};
+use super::{Queue, RESOLUTION_TIMEOUT};
 use crate::driver::now;
-use crate::engine::backoff::Backoff;
-use crate::engine::hold::Event;
-use crate::engine::queue::item::Record;
-use crate::engine::queue::keys::OWNERS;
-use crate::engine::queue::marker::Written;
-use crate::engine::queue::pace::Pace;
-use crate::engine::queue::settings::Settings;
-use crate::error::{CallError, Operation, Reach};
-use crate::holding::{Grant, Holding};
+use crate::engine::hold::LOST;
+use crate::engine::pace::Pace;
+use crate::fence::Fence;
+use crate::holding::{Grant, Holding, Supervision};
 use crate::lock::LockGuard;
-use crate::waiting::{WITHDRAWAL, pause, within};
+use crate::waiting::{WITHDRAWAL, within};
 
 /// An item of a queue.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Item {
+    /// Unique in its queue.
+    pub id: String,
     /// The value that was put.
     pub value: Bytes,
     /// The name that it was put with.
     pub name: Option<String>,
-    /// The item's priority; 0 in a FIFO queue.
+    /// The item's priority; lower numbers come first.
     pub priority: u16,
     /// How often it has been claimed: 1 in its first claim.
     pub deliveries: u32,
     /// Why its last delivery has failed, if its consumer has said so or died; at most 1 KiB.
     pub last_error: Option<String>,
+    /// The W3C header of the trace in which it was put.
+    pub traceparent: Option<String>,
+    /// The time since its put; unknown for an item of etcd's Go recipes or of release 0.5.0.
+    pub age: Option<Duration>,
+    /// The time until its delay ends.
+    pub due_in: Option<Duration>,
+    /// In a list of claimed items: the host and process id of its consumer.
+    pub holder: Option<String>,
 }
 
 /// The options of [`Claim::release_with`].
@@ -70,14 +76,19 @@ impl ReleaseOptions {
     }
 }
 
-impl From<Record> for Item {
-    fn from(record: Record) -> Self {
+impl From<QueueItem> for Item {
+    fn from(item: QueueItem) -> Self {
         Self {
-            name: record.id.name(),
-            priority: record.id.priority(),
-            deliveries: record.header.deliveries,
-            last_error: record.header.error,
-            value: record.value,
+            id: item.id,
+            value: item.value,
+            name: item.name,
+            priority: item.priority.try_into().unwrap_or(u16::MAX),
+            deliveries: item.deliveries,
+            last_error: item.last_error,
+            traceparent: item.traceparent,
+            age: item.age_ms.map(Duration::from_millis),
+            due_in: item.due_in_ms.map(Duration::from_millis),
+            holder: item.holder,
         }
     }
 }
@@ -86,6 +97,7 @@ impl From<Record> for Item {
 impl fmt::Debug for Item {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Item")
+            .field("id", &self.id)
             .field("name", &self.name)
             .field("priority", &self.priority)
             .field("deliveries", &self.deliveries)
@@ -103,65 +115,94 @@ pub struct Claim {
     source: Arc<Source>,
 }
 
-/// The queue, settings and item record from which a claim's final transaction is built.
+/// Ends a claim on the servers.
 struct Source {
     queue: Queue,
-    settings: Settings,
-    record: Record,
-    /// Whether the claim's end slows the handle's next claims.
-    is_failure: AtomicBool,
-    /// Under `run`, it lasts until the claim's end is written.
-    seat: OnceLock<Seat>,
+    fence: Fence,
+    /// Taken at the end.
+    ticket: Mutex<Option<Ticket>>,
+    /// Whether the claim has a consumer to itself, which then serves the handle's next claim.
+    is_bare: bool,
 }
 
+/// A claim that the program has dropped is released, once its work has ended.
 impl Drop for Source {
     fn drop(&mut self) {
-        if *self.is_failure.get_mut() {
-            self.queue.pace.send_if_modified(|pace| {
-                pace.failed(now());
-                false
-            });
-        }
+        let Some(mut ticket) = self.ticket.lock().take() else {
+            return;
+        };
+        self.slow_down();
+        let (hold, inner) = (self.fence.hold.clone(), &self.queue.remote.client.inner);
+        // If the runtime drops the task, the end of the lease returns the item.
+        ticket.is_open = false;
+        inner.runtime.spawn(async move {
+            hold.settled.cancelled().await;
+            let release = QueueFinish {
+                verb: Verb::Release.into(),
+                error: Some(NO_CONSUMER.to_owned()),
+                ..QueueFinish::default()
+            };
+            drop(ticket.finish(release, false));
+        });
     }
 }
 
 impl Source {
-    async fn ack(&self, holding: Holding, timeout: Duration) -> Result<(), Error> {
-        let Self { queue, record, .. } = self;
-        self.is_failure.store(false, Relaxed);
-        queue.pace.send_replace(Pace::default());
-        let txn = record.ack(&queue.keys, holding.token(), holding.lease());
-        let write = || queue.write_once(txn.clone(), None);
-        queue.end_claim(holding, write, "ack", timeout).await
+    fn slow_down(&self) {
+        self.queue.pace.send_if_modified(|pace| {
+            pace.failed(now());
+            false
+        });
     }
 
-    async fn release(&self, holding: Holding) -> Result<(), Error> {
-        let (queue, settings, verdict) = (&self.queue, &self.settings, holding.verdict());
-        let (keys, token, lease) = (&queue.keys, holding.token(), holding.lease());
-        let mut record = self.record.clone();
-        let has_verdict = verdict.error.is_some() || verdict.delay.is_some();
-        record.header.error = verdict.error;
-        let delay = verdict
-            .delay
-            .filter(|delay| !delay.is_zero() && !record.is_spent(settings));
-        self.is_failure.store(delay.is_none(), Relaxed);
-        let postpone = |timer, _| record.postpone(keys, token, lease, timer);
-        let write = || async {
-            match delay {
-                Some(delay) => Box::pin(queue.write_delayed(delay, postpone, None)).await,
-                None => {
-                    queue
-                        .write_once(record.release(keys, settings, token, lease), None)
-                        .await
-                }
-            }
+    /// Acknowledges within `timeout`, or without one releases. The consumer goes on trying afterwards.
+    async fn end(&self, holding: Holding, timeout: Option<Duration>) -> Result<(), Error> {
+        let (remote, hold) = (&self.queue.remote, &self.fence.hold);
+        let inner = &remote.client.inner;
+        let Some(mut ticket) = self.ticket.lock().take() else {
+            return Err(hold.ended_error());
         };
-        // Work that was told to stop, as by its longest hold, still has its lease. Its item needs the delay too.
-        if has_verdict && holding.is_lost() && !holding.remaining().is_zero() {
-            let _ = tokio::time::timeout(WITHDRAWAL, write()).await;
+        if inner.closing.is_cancelled() {
+            // This fails, with the error that a lock would have.
+            ticket.is_open = false;
+            return holding.release().await;
         }
-        let timeout = queue.client.inner.options.request_timeout;
-        queue.end_claim(holding, write, "release", timeout).await
+        // The servers know whether another consumer has had the item. Only the program knows of its own limits.
+        let acks = timeout.is_some() && hold.loss().is_none_or(|cause| cause == LOST);
+        let (verdict, was_lost) = (holding.verdict(), holding.is_lost());
+        let request = QueueFinish {
+            verb: if acks {
+                Verb::Ack
+            } else {
+                verdict.verb.unwrap_or(Verb::Release)
+            }
+            .into(),
+            delay_ms: verdict.delay.map_or(0, delay_ms),
+            error: verdict.error,
+            ..QueueFinish::default()
+        };
+        if self.is_bare && acks {
+            self.queue.pace.send_replace(Pace::default());
+        } else if request.verb() == Verb::Release && request.delay_ms == 0 {
+            self.slow_down();
+        }
+        holding.end_work();
+        let reply = ticket.finish(request, verdict.continues);
+        let reply = async { or_closed(remote, reply.await) };
+        if was_lost && !acks {
+            let _ = tokio::time::timeout(WITHDRAWAL, reply).await;
+            return Err(holding.lost_error());
+        }
+        let action = if acks { "ack" } else { "release" };
+        let failure = format!("queue \"{}\": the {action} was not confirmed", remote.name);
+        let timeout = timeout.unwrap_or(inner.options.request_timeout);
+        if !within(inner, Some(timeout), &failure, reply).await? {
+            return Err(holding.lost_error());
+        }
+        if self.is_bare && !was_lost {
+            self.queue.idle.lock().push(ticket.consumer.clone());
+        }
+        Ok(())
     }
 }
 
@@ -192,27 +233,14 @@ impl UndeliveredClaim {
             .as_ref()
             .expect("only methods that consume it take it")
     }
-
-    /// Takes the claim back in the background, as a drop does.
-    pub(super) fn undo(&mut self) -> Option<JoinHandle<()>> {
-        let Claim { guard, source, .. } = self.0.take()?;
-        let hold = guard.fence().hold;
-        hold.apply(Event::WorkEnded);
-        source.is_failure.store(false, Relaxed);
-        let inner = source.queue.client.inner.clone();
-        let undo = async move {
-            let Source { queue, record, .. } = &*source;
-            // If this fails, dropping the guard still releases the item.
-            let txn = record.undo(&queue.keys, guard.token(), hold.lease_id);
-            let _ = queue.send(txn, false).await;
-        };
-        Some(inner.tasks.spawn_on(undo, &inner.runtime))
-    }
 }
 
 impl Drop for UndeliveredClaim {
     fn drop(&mut self) {
-        self.undo();
+        if let Some(Claim { guard, source, .. }) = self.0.take() {
+            drop(guard);
+            drop(source.ticket.lock().take());
+        }
     }
 }
 
@@ -226,43 +254,48 @@ impl AsRef<LockGuard> for UndeliveredClaim {
 impl Claim {
     pub(super) fn new(
         queue: &Queue,
-        settings: Settings,
-        grant: Grant,
-        record: Record,
-        token: i64,
+        mut ticket: Ticket,
+        supervision: Supervision,
+        is_bare: bool,
     ) -> Result<Self, Error> {
-        let key = record.key(&queue.keys, OWNERS);
-        let inner = &queue.client.inner;
-        let holding = Holding::new(inner, "claim in queue", &queue.name, grant, key, token)?;
+        let (inner, name) = (&queue.remote.client.inner, queue.name());
+        let item = Item::from(std::mem::take(&mut ticket.item));
+        ticket.item.id.clone_from(&item.id);
+        let key = format!("{}owners/{}", state_prefix("queue", name), item.id).into();
+        let lease = ticket.lease.share();
+        let grant = Grant { lease, supervision };
+        let holding = Holding::new(inner, "claim in queue", name, grant, key, ticket.token)?;
         let source = Arc::new(Source {
             queue: queue.clone(),
-            settings,
-            record: record.clone(),
-            is_failure: AtomicBool::new(true),
-            seat: OnceLock::new(),
+            fence: holding.fence().clone(),
+            ticket: Mutex::new(Some(ticket)),
+            is_bare,
         });
         let (acked, released) = (source.clone(), source.clone());
         let guard = LockGuard::new(holding)
             .on_finish(move |holding, timeout| async move {
                 acked
-                    .ack(holding, timeout.unwrap_or(RESOLUTION_TIMEOUT))
+                    .end(holding, timeout.or(Some(RESOLUTION_TIMEOUT)))
                     .await
             })
-            .on_unlock(move |holding| async move { released.release(holding).await });
+            .on_unlock(move |holding| async move { released.end(holding, None).await });
         Ok(Self {
             guard,
-            item: record.into(),
+            item,
             source,
         })
     }
 
-    /// Whether its consumer may work on other items meanwhile.
-    pub(super) fn is_shared(&self) -> bool {
-        self.source.record.header.shared
+    /// The item's id.
+    #[must_use]
+    pub fn id(&self) -> &str {
+        &self.item.id
     }
 
-    pub(super) fn take_seat(&self, seat: Seat) {
-        let _ = self.source.seat.set(seat);
+    /// The W3C header of the trace in which the item was put. [`Queue::run`] continues that trace.
+    #[must_use]
+    pub fn traceparent(&self) -> Option<&str> {
+        self.item.traceparent.as_deref()
     }
 
     /// The item's value.
@@ -277,7 +310,7 @@ impl Claim {
         self.item.name.as_deref()
     }
 
-    /// The item's priority; 0 in a FIFO queue.
+    /// The item's priority; lower numbers come first.
     #[must_use]
     pub fn priority(&self) -> u16 {
         self.item.priority
@@ -298,8 +331,9 @@ impl Claim {
     /// Deletes the item. Of all claims of an item, at most one succeeds in this.
     ///
     /// # Errors
-    /// [`ErrorCode::LockLost`] if the claim was lost: this call has not deleted the item.
-    /// [`ErrorCode::Timeout`] or [`ErrorCode::Unavailable`] if no server has confirmed it for 30 s:
+    /// `LockLost` if another consumer has had the item, or the claim has exceeded a limit: this call has not
+    /// deleted the item.
+    /// `Timeout` or `Unavailable` if no server has confirmed it for 30 s:
     /// the item is then either deleted or delivered again.
     pub async fn ack(self) -> Result<(), Error> {
         self.guard.finish(None).await
@@ -308,8 +342,8 @@ impl Claim {
     /// Returns the item to the front of the queue, or sets it aside if this was its last delivery.
     ///
     /// # Errors
-    /// [`ErrorCode::LockLost`] if the claim was lost; [`ErrorCode::Timeout`] if no server responds.
-    /// The item returns in either case, by the claim's TTL at the latest.
+    /// `LockLost` if the claim was lost; `Timeout` if no server responds.
+    /// The item returns in either case.
     pub async fn release(self) -> Result<(), Error> {
         self.guard.unlock().await
     }
@@ -317,7 +351,7 @@ impl Claim {
     /// Releases the item with a delay or an error. The delivery counts like any other.
     ///
     /// # Errors
-    /// As [`Claim::release`]; [`ErrorCode::InvalidArgument`] for too long a delay. After an error, the item may return
+    /// As [`Claim::release`]; `InvalidArgument` for too long a delay. After an error, the item may return
     /// without the delay.
     pub async fn release_with(self, options: ReleaseOptions) -> Result<(), Error> {
         let fence = self.fence();
@@ -327,6 +361,26 @@ impl Claim {
             .transpose()?;
         options.error.inspect(|error| fence.set_error(error));
         self.release().await
+    }
+
+    /// Sets the item aside as a dead letter now, because no retry can help. This ends the claim, also under [`Queue::run`].
+    ///
+    /// # Errors
+    /// As [`Claim::release`].
+    pub async fn reject(&self, error: impl fmt::Display) -> Result<(), Error> {
+        self.fence().set_rejected();
+        self.fence().set_error(&error.to_string());
+        self.guard.unlock_in_place().await
+    }
+
+    /// Returns the item after a delay, and does not count this delivery. This ends the claim, also under [`Queue::run`].
+    ///
+    /// # Errors
+    /// As [`Claim::release_with`].
+    pub async fn postpone(&self, delay: Duration) -> Result<(), Error> {
+        self.fence().set_delay(delay)?;
+        self.fence().set_postponed();
+        self.guard.unlock_in_place().await
     }
 
     /// For bindings whose program may cancel the call before it receives the claim.
@@ -355,47 +409,5 @@ impl Deref for Claim {
 
     fn deref(&self) -> &LockGuard {
         &self.guard
-    }
-}
-
-impl Queue {
-    /// Runs `write`, which takes the claim's key from its lease. After any failure the lease is revoked, which releases the item.
-    async fn end_claim<F: Future<Output = Result<Written, CallError>>>(
-        &self,
-        holding: Holding,
-        write: impl Fn() -> F,
-        action: &'static str,
-        timeout: Duration,
-    ) -> Result<(), Error> {
-        let inner = &self.client.inner;
-        if inner.closing.is_cancelled() {
-            // This fails, with the error that a lock would have.
-            return holding.release().await;
-        }
-        holding.end_work();
-        let attempts = async {
-            let mut backoff = Backoff::default();
-            loop {
-                if inner.closing.is_cancelled() {
-                    return Err(closed(Operation::on(action, self.name.as_bytes())));
-                }
-                if holding.is_lost() {
-                    return Ok(Written::Rejected);
-                }
-                match write().await {
-                    Err(CallError { error, reach })
-                        if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout)
-                            && reach != Reach::Unknown => {}
-                    result => return result.map_err(Error::from),
-                }
-                pause(inner, &mut backoff).await;
-            }
-        };
-        let failure = format!("queue \"{}\": the {action} was not confirmed", self.name);
-        if within(inner, Some(timeout), &failure, Box::pin(attempts)).await? != Written::Applied {
-            return Err(holding.lost_error());
-        }
-        self.idle_leases.keep(inner, holding.into_lease());
-        Ok(())
     }
 }

@@ -1,31 +1,24 @@
 //! `Queue::run`: a worker that calls a function for each item.
-//!
-//! A worker with several lanes dies with all its items, whichever has caused that. So an item that was there at two
-//! deaths is a *suspect*: the worker that claims it recalls its other claims, lets its other items finish, and then works
-//! on the suspect alone. Only the death of a worker that had no other item sets an item aside.
 
 use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_proto::queue::{MAX_CONCURRENCY, check_delay};
 use quorate_types::{Error, ErrorCode};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
+use super::consumer::Consumer;
 use super::{Claim, Queue, UndeliveredClaim};
-use crate::engine::queue::item::check_delay;
-use crate::engine::queue::pace::retry_delay;
+use crate::engine::pace::retry_delay;
+use crate::holding::Supervision;
 use crate::runner::{Guard, Plan, Recipe, Runner};
 
-/// The most items that one call of [`Queue::run`] works on at once.
-pub const MAX_CONCURRENCY: u32 = 1024;
 /// The default of [`Queue::retry_delay`].
 pub const DEFAULT_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The default of [`Queue::max_retry_delay`].
 pub const DEFAULT_MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
-
-/// A lane's right to claim and work. A suspect takes those of all lanes.
-pub(super) type Seat = OwnedSemaphorePermit;
 
 #[derive(Clone)]
 pub(super) struct RunOptions {
@@ -88,7 +81,11 @@ impl Queue {
         &self,
         work: impl AsyncFn(&Claim) -> Result<(), E>,
     ) -> Result<(), Error> {
-        self.runner()?.run(UndeliveredClaim::deliver, work).await
+        let trace = |claim: &Claim| claim.traceparent().map(str::to_owned);
+        (self
+            .runner()?
+            .run_traced(UndeliveredClaim::deliver, trace, work))
+        .await
     }
 
     /// Makes every [`Queue::run`] of this handle and its clones return, also a later one. It finishes its items first.
@@ -108,111 +105,76 @@ impl Queue {
         if !(1..=MAX_CONCURRENCY).contains(&concurrency) {
             let cause =
                 format!("the concurrency must be from 1 to {MAX_CONCURRENCY}, not {concurrency}");
-            return Err(self.error(ErrorCode::InvalidArgument, cause));
+            return Err(self.remote.error(ErrorCode::InvalidArgument, cause));
         }
+        let consumer = Consumer::start(&self.remote, self.ttl, concurrency > 1);
         let worker = Arc::new(Worker {
             queue: self.clone(),
-            seats: Arc::new(Semaphore::new(concurrency as usize)),
-            has_suspect: watch::Sender::new(false),
+            consumer: consumer.clone(),
+            supervision: OnceCell::new(),
         });
         let acquire = move || {
             let worker = worker.clone();
             async move { worker.next().await.map(G::from) }
         };
         let plan = Plan {
-            client: &self.client,
+            client: &self.remote.client,
             recipe: Recipe::Queue,
-            name: &self.name,
+            name: self.name(),
             lanes: concurrency,
             limits: &self.limits,
             stopped: self.running.stop.child_token(),
         };
-        Ok(Runner::new(plan, acquire))
+        let (stopped, stopping) = (plan.stopped.clone(), consumer.clone());
+        self.remote.client.inner.runtime.spawn(async move {
+            stopped.cancelled().await;
+            stopping.stop();
+        });
+        Ok(Runner::new(plan, acquire).settled_by(Box::pin(async move {
+            consumer.stop();
+            consumer.settle().await;
+        })))
     }
 }
 
 /// The state that the lanes of one `run` share.
 struct Worker {
     queue: Queue,
-    seats: Arc<Semaphore>,
-    /// Whether a lane waits for all seats.
-    has_suspect: watch::Sender<bool>,
-}
-
-/// Ends a lane's wait for all seats.
-struct Waiting<'a>(&'a watch::Sender<bool>);
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.0.send_replace(false);
-    }
+    consumer: Consumer,
+    /// Started by the first lane.
+    supervision: OnceCell<Supervision>,
 }
 
 impl Worker {
     async fn next(&self) -> Result<UndeliveredClaim, Error> {
-        let options = &self.queue.running;
-        loop {
-            self.until_suspect(false).await;
-            let mut seat = self.seats(1).await;
-            let Some(mut claim) = self.claim().await? else {
-                continue;
-            };
-            if options.concurrency > 1 && !claim.claim().is_shared() {
-                if self.has_suspect.send_replace(true) {
-                    futures::future::join_all(claim.undo()).await;
-                    continue;
-                }
-                let _waiting = Waiting(&self.has_suspect);
-                seat.merge(self.seats(options.concurrency - 1).await);
-                if claim.claim().is_lost() {
-                    continue;
+        let (queue, options) = (&self.queue, &self.queue.running);
+        let start = || async { queue.limits.start() };
+        let supervision = self.supervision.get_or_try_init(start).await?;
+        let ticket = match queue
+            .receive(&self.consumer, supervision, options.idle_timeout)
+            .await
+        {
+            Err(error) if error.code() == ErrorCode::Timeout && options.idle_timeout.is_some() => {
+                // Neither a slow cluster nor an outage must pass for an empty queue.
+                let last = queue.receive(&self.consumer, supervision, Some(Duration::ZERO));
+                match Box::pin(last).await {
+                    Err(error) if error.code() == ErrorCode::Timeout => {
+                        queue.status().await?;
+                        Err(queue.remote.error(ErrorCode::Cancelled, "no item has come"))
+                    }
+                    result => result,
                 }
             }
-            let (held, rng) = (claim.claim(), &mut self.queue.client.inner.fork_rng());
-            let delay = retry_delay(
-                options.retry_delay,
-                options.max_retry_delay,
-                held.deliveries(),
-                rng,
-            );
-            held.fence().set_delay(delay)?;
-            held.take_seat(seat);
-            return Ok(claim);
-        }
-    }
-
-    async fn seats(&self, count: u32) -> Seat {
-        let seats = self.seats.clone().acquire_many_owned(count).await;
-        seats.expect("nothing closes the semaphore")
-    }
-
-    async fn until_suspect(&self, expected: bool) {
-        let _ = self
-            .has_suspect
-            .subscribe()
-            .wait_for(|has| *has == expected)
-            .await;
-    }
-
-    /// `None` if another lane has recalled the claim.
-    async fn claim(&self) -> Result<Option<UndeliveredClaim>, Error> {
-        let (queue, timeout) = (&self.queue, self.queue.running.idle_timeout);
-        let shares = queue.running.concurrency > 1;
-        let claim = |timeout| queue.claim_unless(self.until_suspect(true), timeout, shares);
-        let is_timeout = |error: &Error| error.code() == ErrorCode::Timeout;
-        let mut result = claim(timeout).await;
-        // A slow cluster must not pass for an empty queue, so the last attempt has no deadline.
-        if result.as_ref().is_err_and(is_timeout) && timeout.is_some_and(|time| !time.is_zero()) {
-            result = claim(Some(Duration::ZERO)).await;
-        }
-        match result {
-            Err(error) if error.code() == ErrorCode::Cancelled => Ok(None),
-            Err(error) if is_timeout(&error) && timeout.is_some() => {
-                // Nor must an outage.
-                queue.status().await?;
-                Err(queue.error(ErrorCode::Cancelled, "no item has come"))
-            }
-            result => result.map(|claim| Some(claim.undelivered())),
-        }
+            result => result,
+        };
+        let claim = Claim::new(queue, ticket?, supervision.clone(), false)?;
+        let delay = retry_delay(
+            options.retry_delay,
+            options.max_retry_delay,
+            claim.deliveries(),
+            &mut queue.remote.client.inner.fork_rng(),
+        );
+        claim.fence().set_delay(delay)?;
+        Ok(claim.undelivered())
     }
 }

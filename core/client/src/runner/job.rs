@@ -122,6 +122,10 @@ impl<G: Guard> Job<G> {
     pub async fn complete(self, guard: Option<LockGuard>, outcome: Outcome) -> Option<Turn<G>> {
         let shared = self.shared.clone();
         let is_last = matches!(outcome, Outcome::NotStarted(_));
+        self.fence.hold.verdict.lock().continues = !is_last
+            && !matches!(outcome, Outcome::Cancelled)
+            && !shared.stopped.is_cancelled()
+            && !self.abandoned.is_cancelled();
         let lane = self.end(guard, outcome).await?;
         // The next partition needs a lane of its own, whether or not this one waits.
         if is_last || shared.recipe == Recipe::Partitions {
@@ -233,7 +237,9 @@ impl<G: Guard> Shared<G> {
             }
             _ => notice!("the work under the {hold} failed: {failure}"),
         }
-        let Some(guard) = guard else { return };
+        let Some(guard) = guard.filter(LockGuard::is_open) else {
+            return;
+        };
         if action != Action::Finish {
             // A release that fails goes on in the background.
             let _ = guard.unlock().await;

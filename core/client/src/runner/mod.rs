@@ -29,12 +29,12 @@ pub use self::work::{Subject, Work};
 use crate::Client;
 use crate::engine::backoff::Backoff;
 pub(crate) use crate::engine::job::Recipe;
-use crate::engine::layout::state_prefix;
 use crate::error::is_outage;
 use crate::holding::HoldLimits;
 use crate::lock::LockGuard;
 use crate::notice::notice;
 use crate::waiting::{may_pass, pause};
+use quorate_types::recipe::state_prefix;
 
 /// A loop fails when more of its jobs than this run on after they were abandoned.
 pub const MAX_ABANDONED: usize = 16;
@@ -85,6 +85,8 @@ pub struct Runner<G = Work> {
     shared: Arc<Shared<G>>,
     lanes: u32,
     is_serial: bool,
+    /// Gives back the guards that were acquired for no job.
+    settling: Mutex<Option<BoxFuture<'static, ()>>>,
 }
 
 impl<G: Guard> Runner<G> {
@@ -108,7 +110,20 @@ impl<G: Guard> Runner<G> {
             shared: Arc::new(shared),
             lanes: plan.lanes,
             is_serial: plan.lanes == 1 && plan.limits.max_hold.is_none(),
+            settling: Mutex::default(),
         }
+    }
+
+    pub(crate) fn settled_by(self, settling: BoxFuture<'static, ()>) -> Self {
+        *self.settling.lock() = Some(settling);
+        self
+    }
+
+    /// Ends a loop that has no jobs left, as [`next`](Self::next) does before it returns `None`.
+    pub async fn settle(&self) {
+        self.stop();
+        let settling = self.settling.lock().take();
+        futures::future::OptionFuture::from(settling).await;
     }
 
     /// The most jobs at a time.
@@ -140,6 +155,7 @@ impl<G: Guard> Runner<G> {
             return Ok(Some(turn));
         }
         drop(shared.free_lanes.acquire_many(self.lanes).await);
+        self.settle().await;
         match shared.ending.get() {
             None if shared.recipe == Recipe::Election => Err(shared.cancelled()),
             ending => ending.cloned().transpose().map(|_| None),

@@ -12,6 +12,7 @@ use quorate_types::{Error, ErrorCode};
 use super::{Failure, Guard, Outcome, Runner, Turn};
 use crate::election::Leadership;
 use crate::lock::LockGuard;
+use crate::trace;
 
 /// `E` does not show its cause, so an outage during the job counts as that.
 fn outcome<T, E: Display>(result: &Result<T, E>) -> Outcome {
@@ -32,9 +33,22 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 }
 
 impl<G: Guard> Runner<G> {
-    pub(crate) async fn run<T, E: Display>(
+    pub(crate) fn run<T, E: Display>(
         &self,
         deliver: impl Fn(G) -> T,
+        work: impl AsyncFn(&T) -> Result<(), E>,
+    ) -> impl Future<Output = Result<(), Error>>
+    where
+        T: Deref<Target = LockGuard> + Into<LockGuard>,
+    {
+        self.run_traced(deliver, |_| None, work)
+    }
+
+    /// Each job runs in the trace that `traceparent` names for its guard.
+    pub(crate) async fn run_traced<T, E: Display>(
+        &self,
+        deliver: impl Fn(G) -> T,
+        traceparent: fn(&T) -> Option<String>,
         work: impl AsyncFn(&T) -> Result<(), E>,
     ) -> Result<(), Error>
     where
@@ -46,7 +60,7 @@ impl<G: Guard> Runner<G> {
                 Some(()) = lanes.next() => {}
                 turn = &mut next => {
                     let Some(turn) = turn? else { return Ok(()) };
-                    lanes.push(Box::pin(Self::lane(turn, &deliver, &work)));
+                    lanes.push(Box::pin(Self::lane(turn, &deliver, traceparent, &work)));
                     next.set(self.next());
                 }
             }
@@ -56,6 +70,7 @@ impl<G: Guard> Runner<G> {
     async fn lane<T, E: Display>(
         first: Turn<G>,
         deliver: &impl Fn(G) -> T,
+        traceparent: fn(&T) -> Option<String>,
         work: &impl AsyncFn(&T) -> Result<(), E>,
     ) where
         T: Deref<Target = LockGuard> + Into<LockGuard>,
@@ -63,7 +78,8 @@ impl<G: Guard> Runner<G> {
         let mut turn = Some(first);
         while let Some(Turn { guard, job }) = turn.filter(|turn| !turn.job.is_stale()) {
             let guard = deliver(guard);
-            let working = AssertUnwindSafe(work(&guard)).catch_unwind();
+            let working = AssertUnwindSafe(trace::continuing(traceparent(&guard), work(&guard)))
+                .catch_unwind();
             let outcome = match job.abandoned.run_until_cancelled(working).await {
                 Some(Ok(result)) => outcome(&result),
                 Some(Err(panic)) => Outcome::Failed(panic_message(&*panic).into()),

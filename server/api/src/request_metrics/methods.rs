@@ -8,13 +8,14 @@ use http::header::CONTENT_TYPE;
 use super::grpc::UNARY;
 
 /// The RPCs that the `Calls` stream carries.
-const CALLS: [&str; 6] = [
+const CALLS: [&str; 7] = [
     "etcdserverpb.KV/Put",
     "etcdserverpb.KV/Range",
     "etcdserverpb.KV/Txn",
     "etcdserverpb.KV/DeleteRange",
     "etcdserverpb.Lease/LeaseGrant",
     "etcdserverpb.Lease/LeaseRevoke",
+    "quorate.v1.Queues/ChangeQueue",
 ];
 
 /// The requests that one front end serves.
@@ -108,6 +109,7 @@ impl Method {
     pub const CALL_DELETE_RANGE: Self = Self::call(3);
     pub const CALL_LEASE_GRANT: Self = Self::call(4);
     pub const CALL_LEASE_REVOKE: Self = Self::call(5);
+    pub const CALL_QUEUE: Self = Self::call(6);
     pub const CALL_OTHER: Self = Self::call(CALLS.len() as u16);
 
     const fn call(index: u16) -> Self {

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quorate::queue::{Item, Queue};
-use quorate_server_base::failure::Failure;
+use quorate::queue::{Item, ItemState, Queue, QueueStatus};
+use quorate_server_base::failure::{Exit, Failure};
 use quorate_types::input;
 use serde_json::{Value, json};
 
@@ -25,12 +25,13 @@ Examples:
   quorate queue run thumbnails --concurrency 4 -- ./resize.sh
       Work on four items at once, and retry a failed one later while the others go on
   quorate queue put reminders alice --delay 2h
+  quorate queue items reminders --state delayed
   quorate queue put deploys web --opens-on-release
   quorate queue release deploys
       Collect items, and deliver them only after the release
 
 Settings are stored with the queue. A command that leaves one out follows the stored value, and one that states \
-another exits with 8.";
+other conditions exits with 8.";
 
 #[derive(Debug, Subcommand)]
 pub enum QueueCommand {
@@ -43,6 +44,30 @@ pub enum QueueCommand {
     Run(worker::RunArguments),
     /// Count a queue's items and waiting consumers, and show its settings
     Status(Name),
+    /// List the queues, with their counts and settings
+    List {
+        /// The start of their names
+        prefix: Option<String>,
+    },
+    /// List a queue's items, with their ids, ages, deliveries, holders and last errors
+    Items {
+        #[command(flatten)]
+        name: Name,
+        /// State of the items: ready, claimed, delayed or dead
+        #[arg(long, value_name = "STATE", default_value = "ready")]
+        state: ItemState,
+        /// Maximum number of items to list, up to 1000
+        #[arg(long, value_name = "COUNT", default_value = "100", value_parser = input::count::<usize>)]
+        limit: usize,
+    },
+    /// Make a delayed item or a dead letter ready now
+    Retry(Chosen),
+    /// Delete one item, also a claimed one
+    Remove(Chosen),
+    /// Deliver no items until 'quorate queue resume'; puts and running jobs go on
+    Pause(Name),
+    /// End a pause
+    Resume(Name),
     /// Open a conditional queue
     Release(Stated),
     /// List the items that were set aside after their last delivery, with their last errors
@@ -74,6 +99,14 @@ pub struct Name {
     /// Queue name
     #[arg(value_name = "QUEUE")]
     queue: String,
+}
+
+#[derive(Args, Debug)]
+pub struct Chosen {
+    #[command(flatten)]
+    name: Name,
+    /// The item's id, from 'quorate queue put' or 'quorate queue items'
+    id: String,
 }
 
 /// A queue's name, and the settings that a command states.
@@ -147,7 +180,48 @@ pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) ->
         QueueCommand::Put(arguments) => put::run(context, arguments).await?,
         QueueCommand::Take(consumer) => take(context, &consumer).await?,
         QueueCommand::Run(arguments) => return Box::pin(worker::run(context, arguments)).await,
-        QueueCommand::Status(name) => status(context, &name.open(context)).await?,
+        QueueCommand::Status(name) => {
+            let status = status_row(context.call(name.open(context).status()).await?);
+            match context.printer.format() {
+                Format::Table => context.printer.rows(&STATUS_COLUMNS, vec![status])?,
+                Format::Json => context.printer.json(&object(&STATUS_COLUMNS, status))?,
+            }
+        }
+        QueueCommand::List { prefix } => {
+            let queues = context.client.queue_statuses(prefix.unwrap_or_default());
+            let rows = context.call(queues).await?.into_iter().map(status_row);
+            context.printer.rows(&STATUS_COLUMNS, rows.collect())?;
+        }
+        QueueCommand::Items { name, state, limit } => {
+            let items = context.call(name.open(context).items(state, limit)).await?;
+            context
+                .printer
+                .rows(&LIST_COLUMNS, items.iter().map(list_row).collect())?;
+        }
+        QueueCommand::Retry(Chosen { name, id }) => {
+            found(
+                context.call(name.open(context).retry(&id)).await?,
+                &name,
+                &id,
+            )?;
+            report(name, "retried")?;
+        }
+        QueueCommand::Remove(Chosen { name, id }) => {
+            found(
+                context.call(name.open(context).remove(&id)).await?,
+                &name,
+                &id,
+            )?;
+            report(name, "removed")?;
+        }
+        QueueCommand::Pause(name) => {
+            context.call(name.open(context).pause()).await?;
+            report(name, "paused")?;
+        }
+        QueueCommand::Resume(name) => {
+            context.call(name.open(context).resume()).await?;
+            report(name, "resumed")?;
+        }
         QueueCommand::Release(stated) => {
             context.call(stated.open(context).release()).await?;
             report(stated.name, "released")?;
@@ -226,35 +300,80 @@ async fn take(context: &Context, consumer: &Consumer) -> Result<(), Failure> {
     context.call(guard.finish(None)).await
 }
 
-async fn status(context: &Context, queue: &Queue) -> Result<(), Failure> {
-    let status = context.call(queue.status()).await?;
-    let settings = context.call(queue.stored_settings()).await?;
-    let columns = [
-        "name",
-        "ready",
-        "claimed",
-        "dead",
-        "waiting",
-        "open",
-        "kind",
-        "max_deliveries",
-        "opens",
-        "delayed",
+fn found(is_found: bool, name: &Name, id: &str) -> Result<(), Failure> {
+    let message = || {
+        format!(
+            "queue {:?} has no item {id:?}; 'quorate queue items' lists them",
+            name.queue
+        )
+    };
+    is_found
+        .then_some(())
+        .ok_or_else(|| Failure::new(Exit::NotFound, message()))
+}
+
+const LIST_COLUMNS: [&str; 9] = [
+    "id",
+    "name",
+    "priority",
+    "deliveries",
+    "age_s",
+    "due_in_s",
+    "holder",
+    "value",
+    "last_error",
+];
+
+fn list_row(item: &Item) -> Vec<Value> {
+    vec![
+        item.id.clone().into(),
+        item.name.clone().into(),
+        item.priority.into(),
+        item.deliveries.into(),
+        item.age.map(|age| age.as_secs()).into(),
+        item.due_in.map(|left| left.as_secs()).into(),
+        item.holder.clone().into(),
+        bytes(&item.value),
+        item.last_error.clone().into(),
+    ]
+}
+
+const STATUS_COLUMNS: [&str; 10] = [
+    "name",
+    "ready",
+    "claimed",
+    "dead",
+    "waiting",
+    "open",
+    "paused",
+    "max_deliveries",
+    "opens",
+    "delayed",
+];
+
+fn status_row(status: QueueStatus) -> Vec<Value> {
+    let settings = status.settings;
+    let conditions = [
+        ("at_size", settings.opens_at_size.map(Value::from)),
+        ("on_item", settings.opens_on_item.map(Value::from)),
+        (
+            "on_release",
+            settings.opens_on_release.then_some(true.into()),
+        ),
     ];
-    let row = vec![
-        queue.name().into(),
+    let stated =
+        (conditions.into_iter()).filter_map(|(name, value)| Some((name.to_owned(), value?)));
+    let opens = Some(serde_json::Map::from_iter(stated)).filter(|opens| !opens.is_empty());
+    vec![
+        status.name.into(),
         status.ready.into(),
         status.claimed.into(),
         status.dead.into(),
         status.waiting.into(),
         status.open.into(),
-        settings["kind"].clone(),
-        settings["max_deliveries"].clone(),
-        settings["opens"].clone(),
+        status.paused.into(),
+        settings.max_deliveries.into(),
+        opens.into(),
         status.delayed.into(),
-    ];
-    match context.printer.format() {
-        Format::Table => context.printer.rows(&columns, vec![row]),
-        Format::Json => context.printer.json(&object(&columns, row)),
-    }
+    ]
 }

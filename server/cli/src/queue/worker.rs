@@ -19,7 +19,8 @@ use crate::{command, failure};
 
 pub(super) const HELP: &str = "\
 The command reads the item from stdin. It also receives QUORATE_QUEUE_NAME, a fencing token in QUORATE_QUEUE_TOKEN, \
-QUORATE_ITEM_NAME, QUORATE_ITEM_PRIORITY and QUORATE_ITEM_DELIVERIES. Exit code 0 acknowledges the item; any other \
+QUORATE_ITEM_ID, QUORATE_ITEM_NAME, QUORATE_ITEM_PRIORITY, QUORATE_ITEM_DELIVERIES, and in TRACEPARENT the value that \
+this variable had at the put. Exit code 0 acknowledges the item; any other \
 returns it to the queue, or sets it aside after its last delivery, with the exit code as its last error. If the \
 claim is lost, the command is terminated as under 'quorate lock'.
 
@@ -47,6 +48,12 @@ pub struct RunArguments {
     /// Longest delay of a failed item
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = seconds_or_zero)]
     max_retry_delay: Duration,
+    /// Exit code with which the command sets its item aside at once
+    #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
+    reject_on: Option<u8>,
+    /// Exit code with which the command returns its item after the retry delay, without using a delivery
+    #[arg(long, value_name = "CODE", value_parser = clap::value_parser!(u8).range(1..))]
+    postpone_on: Option<u8>,
     #[command(flatten)]
     background: crate::command::Background,
     /// Command to run, with its arguments
@@ -77,6 +84,7 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
             claiming = Some(Box::pin(claim(running.is_empty())));
         }
         if claiming.is_none() && running.is_empty() {
+            runner.settle().await;
             return ending.map(ExitCode::from);
         }
         tokio::select! {
@@ -119,6 +127,11 @@ async fn deliver(
     let environment = [
         ("QUORATE_QUEUE_NAME", guard.name().to_owned()),
         ("QUORATE_QUEUE_TOKEN", guard.token().to_string()),
+        ("QUORATE_ITEM_ID", item.id.replace('\0', "")),
+        (
+            "TRACEPARENT",
+            item.traceparent.unwrap_or_default().replace('\0', ""),
+        ),
         ("QUORATE_ITEM_NAME", name),
         ("QUORATE_ITEM_PRIORITY", item.priority.to_string()),
         ("QUORATE_ITEM_DELIVERIES", item.deliveries.to_string()),
@@ -143,7 +156,15 @@ async fn deliver(
             warn(format!("{what} may be repeated: {}", error.message()));
             return Ok(exit as u8);
         }
+        Ended::Itself(code) if Some(code) == arguments.postpone_on => {
+            fence.set_postponed();
+            held::release("the claim", guard).await;
+            return Ok(0);
+        }
         Ended::Itself(code) => {
+            if Some(code) == arguments.reject_on {
+                fence.set_rejected();
+            }
             fence.set_error(&command::exit_error(code));
             (code, "the command failed")
         }

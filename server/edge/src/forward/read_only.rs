@@ -44,6 +44,7 @@ const RPCS: &[(&str, &str)] = &[
         "ListAlerts ListAlertHistory ListSilences",
     ),
     ("quorate.v1.Holders", "GetHolder"),
+    ("quorate.v1.Queues", "GetQueue ListQueues ListQueueItems"),
     ("quorate.v1.Quotas", "ListQuotas"),
     ("quorate.v1.Standby", "StandbyStatus"),
     ("quorate.v1.Edges", "List"),

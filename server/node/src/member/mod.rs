@@ -20,6 +20,7 @@ mod outlook;
 pub mod policy_census;
 mod propose;
 mod propose_error;
+mod queue;
 pub mod quota;
 mod reads;
 mod reconfig_check;

@@ -14,10 +14,12 @@ use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version;
 use quorate_store::Catalog;
 use quorate_store::kinds::CLUSTER_VERSION;
+use tokio::time::Instant;
 
 use super::{Member, version_hold};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+const VERSION_POLL: Duration = Duration::from_millis(10);
 
 /// The cluster version that a catalog records; 0 in a new or restored cluster.
 pub(crate) fn recorded(catalog: &Catalog) -> u32 {
@@ -79,6 +81,26 @@ impl Member {
             supported: version::SUPPORTED,
             allowed: max.clamp(options.cluster_version.get(), version::SUPPORTED),
             is_held,
+        }
+    }
+
+    /// Waits until the cluster has a version, unless a member keeps it from that. `need` begins the error's message.
+    pub(crate) async fn await_version(&self, needed: u32, need: &str) -> Result<(), ServiceError> {
+        let current = || self.options().cluster_version.get();
+        self.require_quorum().await?;
+        let mut cause = obstacles(&self.member_versions().await, needed);
+        if cause.is_empty() {
+            let deadline = Instant::now() + self.options().timing.answer;
+            while current() < needed && Instant::now() < deadline {
+                tokio::time::sleep(VERSION_POLL).await;
+            }
+            cause = "the leader has not raised it yet".to_owned();
+        }
+        match current() {
+            current if current >= needed => Ok(()),
+            current => Err(ServiceError::failed_precondition(format!(
+                "{need}, but this one is at {current}: {cause}; finish the upgrade of all members"
+            ))),
         }
     }
 

@@ -11,6 +11,7 @@ use quorate_proto::etcdserverpb::{PutRequest, TxnRequest};
 use quorate_proto::log::Amendment;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::consul_write::Change;
+use quorate_proto::v1::queue_change::Action;
 use quorate_registry::{InstanceQuotas, KeptInstances, Registry};
 use quorate_server_base::quota_terms::Resource::{
     Instances, Leases, Requests, StoredBytes, Watches,
@@ -250,6 +251,12 @@ fn reserve_bytes(
                     .iter()
                     .filter(|one| consul::is_put(one.verb()));
                 puts.extend(writes.map(|one| (Cow::Borrowed(one.key.as_bytes()), one.value.len())));
+            }
+        }
+        Op::Queue(change) => {
+            if let Some(Action::Put(put)) = &change.action {
+                let (prefix, bytes) = quorate_queue::added_bytes(&change.queue, put);
+                puts.push((prefix.into(), bytes));
             }
         }
         _ => {}

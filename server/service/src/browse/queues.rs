@@ -1,14 +1,18 @@
 //! Counts the items of work queues, and lists their dead letters. docs/reference/recipes.md describes their keys.
 
+use bytes::Bytes;
 use quorate_auth::Rights;
-use quorate_proto::etcdserverpb::RangeRequest;
+use quorate_proto::queue::MAX_ITEMS;
+use quorate_proto::v1;
+use quorate_queue::Record;
 use quorate_server_base::bytes_json::{AnyBytes, to_hex};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::ServiceError;
-use quorate_store::{EtcdError, Listed, Listing, Store, VisibleKeys};
-use serde::{Deserialize, Serialize};
+use quorate_store::{Listed, Listing, QueueKeys, Store, VisibleKeys};
+use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::search::{MAX_RECORD_BYTES, Recipe, Search, count, may_read_all, under};
+use super::search::{Found, Recipe, Search, may_read_all};
 use crate::{Caller, Service};
 
 /// A page of work queues.
@@ -31,16 +35,18 @@ struct Queue {
     name: String,
     /// The start of the keys with its settings, claims and dead letters.
     state_prefix: String,
-    /// Items that wait for a consumer. Any key that continues `NAME/` with a digit counts as one.
-    ready: i64,
+    /// Items that wait for a consumer.
+    ready: u64,
     /// Items that a consumer holds.
-    claimed: i64,
+    claimed: u64,
     /// Items that wait for the end of a delay.
-    delayed: i64,
+    delayed: u64,
     /// Items that were set aside after their last delivery.
-    dead: i64,
+    dead: u64,
     /// Consumers that wait for an item.
-    waiting: i64,
+    waiting: u64,
+    /// Whether an operator has paused its deliveries.
+    paused: bool,
 }
 
 /// A page of a queue's dead letters.
@@ -71,42 +77,60 @@ struct DeadLetter {
     last_error: Option<String>,
 }
 
-/// The fields of a record's first line that are shown.
-#[derive(Default, Deserialize)]
-struct Header {
-    deliveries: u32,
-    error: Option<String>,
-}
-
 impl DeadLetter {
-    /// A record without a valid first line counts as the item's value, as in the SDKs.
-    fn new(key: &[u8], record: &[u8]) -> Self {
-        let end = record
-            .iter()
-            .take(MAX_RECORD_BYTES)
-            .position(|byte| *byte == b'\n');
-        let decode = |end: usize| Some((serde_json::from_slice(&record[..end]).ok()?, end + 1));
-        let (header, start): (Header, usize) = end.and_then(decode).unwrap_or_default();
+    fn new(key: &[u8], record: &Bytes) -> Self {
+        let item = Record::decode(&[], record).into_item(0);
         Self {
             key: key.into(),
-            size: record.len() - start,
-            deliveries: header.deliveries,
-            last_error: header.error,
+            size: item.value.len(),
+            deliveries: item.deliveries,
+            last_error: item.last_error,
         }
     }
 }
 
 impl Service {
     /// For a user who may read any key; shows the queues whose keys are all readable.
+    async fn find_queues(
+        &self,
+        caller: &Caller,
+        search: Search,
+    ) -> Result<Found<v1::QueueSummary>, ServiceError> {
+        let describe = |store: &Store, name: &str| {
+            let read = |queue: &quorate_queue::Queue<QueueKeys<'_>>| {
+                queue.summary(name, v1::QueueSettings::default())
+            };
+            Ok((store.read_queue(name, now_ms(), read)?.0, 0))
+        };
+        self.search(caller, Recipe::Queue, search, describe).await
+    }
+
     pub async fn list_queues(
+        &self,
+        caller: &Caller,
+        request: v1::ListQueuesRequest,
+    ) -> Result<v1::QueueSummaries, ServiceError> {
+        let search = Search {
+            prefix: request.prefix,
+            after: request.after,
+            limit: MAX_ITEMS,
+        };
+        let found = self.find_queues(caller, search).await?;
+        Ok(v1::QueueSummaries {
+            queues: found.entries,
+            next: found.next,
+            is_incomplete: found.incomplete,
+        })
+    }
+
+    pub async fn queue_page(
         &self,
         caller: &Caller,
         search: Search,
     ) -> Result<QueuePage, ServiceError> {
-        let describe = |store: &Store, name: &str| Ok((describe(store, name)?, 0));
-        let found = self.search(caller, Recipe::Queue, search, describe).await?;
+        let found = self.find_queues(caller, search).await?;
         Ok(QueuePage {
-            queues: found.entries,
+            queues: found.entries.into_iter().map(Queue::from).collect(),
             next: found.next,
             incomplete: found.incomplete,
             stale: found.stale,
@@ -150,24 +174,17 @@ impl Service {
     }
 }
 
-fn describe(store: &Store, name: &str) -> Result<Queue, EtcdError> {
-    let state_prefix = Recipe::Queue.state_prefix(name);
-    let keys_in = |part: &str| count(store, under(format!("{state_prefix}{part}/")));
-    let new = RangeRequest {
-        key: format!("{name}/0").into(),
-        range_end: format!("{name}/:").into(),
-        ..Default::default()
-    };
-    // A delayed item has an owner too: its timer.
-    let (owned, delayed) = (keys_in("owners")?, keys_in("delays")?);
-    let abandoned = (keys_in("claimed")? - owned).max(0);
-    Ok(Queue {
-        name: name.to_owned(),
-        ready: count(store, new)? + keys_in("returned")? + abandoned,
-        claimed: (owned - delayed).max(0),
-        delayed,
-        dead: keys_in("dead")?,
-        waiting: keys_in("waiters")?,
-        state_prefix,
-    })
+impl From<v1::QueueSummary> for Queue {
+    fn from(summary: v1::QueueSummary) -> Self {
+        Self {
+            state_prefix: Recipe::Queue.state_prefix(&summary.name),
+            name: summary.name,
+            ready: summary.ready,
+            claimed: summary.claimed,
+            delayed: summary.delayed,
+            dead: summary.dead,
+            waiting: summary.waiting,
+            paused: summary.is_paused,
+        }
+    }
 }

@@ -9,6 +9,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Command, ConsulOutcome};
+use quorate_proto::v1::QueueOutcome;
 
 use crate::error::{EtcdError, Stop, StoreFault};
 use crate::range::header;
@@ -70,6 +71,8 @@ pub enum Reply {
     V2(Box<quorate_v2::V2Outcome>),
     /// To a ConsulWrite; empty unless that is a transaction.
     Consul(ConsulOutcome),
+    /// To a QueueChange.
+    Queue(Box<QueueOutcome>),
 }
 
 /// What became of one command.
@@ -82,7 +85,7 @@ fn grantor(op: &Op) -> Option<Arc<str>> {
     };
     let is_grant = matches!(
         attributed.command.as_ref()?.op,
-        Some(Op::LeaseGrant(_) | Op::Consul(_))
+        Some(Op::LeaseGrant(_) | Op::Consul(_) | Op::Queue(_))
     );
     (is_grant && !attributed.user.is_empty()).then(|| attributed.user.as_str().into())
 }
@@ -161,6 +164,10 @@ impl Writing<'_> {
             Op::Consul(write) => {
                 let change = write.change.ok_or_else(unknown_command)?;
                 Reply::Consul(self.write_consul(change, grantor)?)
+            }
+            Op::Queue(change) => {
+                let outcome = self.write_queue(*change, proposed_at_ms, grantor)?;
+                Reply::Queue(Box::new(outcome))
             }
             Op::Alarm(request) => Reply::Alarm(self.alarm(&request)),
             Op::Amend(amendment) => Reply::Amended(self.standing.catalog.amend(amendment)),

@@ -8,6 +8,7 @@ use quorate_proto::log::bounded_write::Write;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{Attributed, Command};
 use quorate_proto::v1::ServiceScope;
+use quorate_proto::v1::queue_change::Action;
 
 use crate::catalog::Catalog;
 use crate::consul;
@@ -94,6 +95,10 @@ impl Writing<'_> {
             },
             Op::V2(write) => quorate_v2::rights::may_send(rights, write),
             Op::Consul(write) => consul::may_send(rights, write, &may_use),
+            Op::Queue(change) => {
+                quorate_queue::may_change(rights, &change.queue)
+                    && !matches!(&change.action, Some(Action::Round(round)) if !may_use(round.lease))
+            }
             Op::LeaseGrant(_) => true,
             Op::LeaseRevoke(revoke) => may_use(revoke.id),
             Op::Amend(amendment) => {

@@ -142,6 +142,22 @@ impl Index {
         entries.find_map(|entry| Some((&*entry.key, entry.history.seen_at(at)?.revision)))
     }
 
+    /// The keys of `range` that exist at `at` in a version of revision `up_to` or before, with that revision.
+    pub(crate) fn unchanged_at(
+        &self,
+        range: KeyRange,
+        at: i64,
+        up_to: i64,
+    ) -> impl Iterator<Item = (&[u8], i64)> {
+        let may_match = move |summary: &Summary| {
+            summary.changed > at || (summary.live > 0 && summary.modified.min <= up_to)
+        };
+        let entries = self.root.entries(range, false, may_match);
+        let seen = entries
+            .filter_map(move |entry| Some((&*entry.key, entry.history.seen_at(at)?.revision.main)));
+        seen.filter(move |&(_, revision)| revision <= up_to)
+    }
+
     /// The newest `limit` changes of a key up to revision `last` that survive a compaction, newest first.
     pub(crate) fn newest_changes(
         &self,

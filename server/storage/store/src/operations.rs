@@ -82,8 +82,13 @@ impl Operations {
             .sum()
     }
 
-    /// Counts a command that was applied with these changes.
-    pub(crate) fn count_command(&self, reply: &Reply, changes: &[Change]) {
+    /// Counts a revision of a command that takes several, before its last.
+    pub(crate) fn count_changes(&self, changes: &[Change]) {
+        self.add(Counter::Deletes, changes.len() - self.count_puts(changes));
+    }
+
+    /// Returns their number.
+    fn count_puts(&self, changes: &[Change]) -> usize {
         let puts = changes
             .iter()
             .filter(|change| change.event.r#type() == EventType::Put)
@@ -93,6 +98,12 @@ impl Operations {
         });
         self.add(Counter::Puts, puts);
         self.add(Counter::PutBytes, bytes);
+        puts
+    }
+
+    /// Counts a command that was applied with these changes.
+    pub(crate) fn count_command(&self, reply: &Reply, changes: &[Change]) {
+        let puts = self.count_puts(changes);
         match reply {
             Reply::Txn(response) => self.count_txn(response),
             Reply::DeleteRange(_) => self.add(Counter::Deletes, 1),

@@ -80,6 +80,7 @@ impl Writing<'_> {
             | Op::Bounded(_)
             | Op::V2(_)
             | Op::Consul(_)
+            | Op::Queue(_)
             | Op::LeaseGrant(_)
             | Op::LeaseRevoke(_) => true,
             Op::Compact(_)

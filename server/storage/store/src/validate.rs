@@ -47,6 +47,7 @@ pub(crate) fn command(command: &Command, max_ops: usize) -> Result<(), EtcdError
             | Op::LeaseCheckpoint(_)
             | Op::V2(_)
             | Op::Consul(_)
+            | Op::Queue(_)
             | Op::Alarm(_)
             | Op::Auth(_)
             | Op::Standby(_),
@@ -108,7 +109,7 @@ fn delete_range(request: &DeleteRangeRequest) -> Result<(), EtcdError> {
     Ok(())
 }
 
-fn lease_grant(request: &LeaseGrant) -> Result<(), EtcdError> {
+pub(crate) fn lease_grant(request: &LeaseGrant) -> Result<(), EtcdError> {
     if request.ttl_seconds > MAXIMUM_LEASE_TTL {
         Err(EtcdError::LeaseTtlTooLarge)
     } else if request.id == 0 {

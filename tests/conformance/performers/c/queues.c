@@ -45,13 +45,132 @@ static void enqueue(struct command *command) {
   options.idempotency_key = get_text(command, "idempotency_key");
   options.priority = get_number(command, options.priority, INT64_MIN, INT64_MAX, "priority");
   options.delay_ms = get_number(command, options.delay_ms, INT64_MIN, INT64_MAX, "delay_ms");
-  bool added = false;
+  quorate_new_work_item_t item = {value.data, value.size, &options};
+  quorate_text_list_t *ids = NULL;
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_put(of->work_queue, value.data, value.size, &options,
-                                                 QUORATE_NO_LIMIT, command->cancel, &added, &error);
-    if (succeeded(command, code, &error)) put_bool(command, "added", added);
+    quorate_code_t code = quorate_work_queue_put_all(of->work_queue, &item, 1, QUORATE_NO_LIMIT, command->cancel, &ids, &error);
+    if (succeeded(command, code, &error)) {
+      put_bool(command, "added", *ids->texts[0] != 0);
+      put_text(command, "id", ids->texts[0]);
+    }
+    quorate_text_list_free(&ids);
+  }
+  let_go(of);
+}
+
+static void enqueue_all(struct command *command) {
+  enum { MOST = 2000 };
+  char values[MOST][8];
+  quorate_new_work_item_t items[MOST];
+  int count = (int)get_number(command, 0, 0, MOST, "count");
+  for (int i = 0; i < count; i++)
+    items[i] = (quorate_new_work_item_t){values[i], (size_t)sprintf(values[i], "%d", i % MOST), NULL};
+  quorate_text_list_t *ids = NULL;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_put_all(of->work_queue, items, (size_t)count, QUORATE_NO_LIMIT, command->cancel, &ids, &error);
+    if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)ids->text_count);
+    quorate_text_list_free(&ids);
+  }
+  let_go(of);
+}
+
+static void list_queues(struct command *command) {
+  const char *prefix = need_text(command, "prefix");
+  quorate_text_list_t *names = NULL;
+  struct thing *of = client_of(command);
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queues(of->client, prefix, QUORATE_NO_LIMIT, command->cancel, &names, &error);
+    if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)names->text_count);
+    quorate_text_list_free(&names);
+  }
+  let_go(of);
+}
+
+static void reject_claim(struct command *command) {
+  const char *last_error = need_text(command, "last_error");
+  struct thing *of = named(command, "holding");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_claim_reject(of->lock, last_error, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+static void postpone_claim(struct command *command) {
+  int64_t delay = get_number(command, 0, 0, INT64_MAX, "delay_ms");
+  struct thing *of = named(command, "holding");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_claim_postpone(of->lock, delay, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+static void queue_items(struct command *command) {
+  const char *state = need_text(command, "state");
+  quorate_work_item_list_t *list = NULL;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_items(of->work_queue, state, 100, QUORATE_NO_LIMIT, command->cancel, &list, &error);
+    if (succeeded(command, code, &error)) put_number(command, "items", (int64_t)list->item_count);
+    if (list != NULL && list->item_count > 0) {
+      put_text(command, "id", list->items[0]->id);
+      put_bool(command, "has_holder", list->items[0]->holder != NULL);
+      put_bool(command, "is_delayed", list->items[0]->due_in_ms >= 0);
+    }
+    quorate_work_item_list_free(&list);
+  }
+  let_go(of);
+}
+
+static void retry_item(struct command *command) {
+  const char *id = need_text(command, "id");
+  bool found = false;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_retry(of->work_queue, id, QUORATE_NO_LIMIT, command->cancel, &found, &error);
+    if (succeeded(command, code, &error)) put_bool(command, "found", found);
+  }
+  let_go(of);
+}
+
+static void remove_item(struct command *command) {
+  const char *id = need_text(command, "id");
+  bool found = false;
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_remove(of->work_queue, id, QUORATE_NO_LIMIT, command->cancel, &found, &error);
+    if (succeeded(command, code, &error)) put_bool(command, "found", found);
+  }
+  let_go(of);
+}
+
+static void pause_queue(struct command *command) {
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_pause(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
+  }
+  let_go(of);
+}
+
+static void resume_queue(struct command *command) {
+  struct thing *of = named(command, "queue");
+  if (of != NULL && ready(command)) {
+    quorate_error_t *error = NULL;
+    quorate_code_t code = quorate_work_queue_resume(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    succeeded(command, code, &error);
   }
   let_go(of);
 }
@@ -148,6 +267,7 @@ static void queue_status(struct command *command) {
       put_number(command, "delayed", (int64_t)status->delayed);
       put_number(command, "dead", (int64_t)status->dead);
       put_number(command, "waiting", (int64_t)status->waiting);
+      put_bool(command, "paused", status->paused);
       put_bool(command, "open", status->open);
     }
     quorate_work_queue_status_free(&status);
@@ -222,6 +342,15 @@ const struct entry queue_operations[] = {
     {"queue_status", queue_status},
     {"dead_letters", dead_letters},
     {"requeue_dead_letters", requeue_dead_letters},
+    {"enqueue_all", enqueue_all},
+    {"reject_claim", reject_claim},
+    {"postpone_claim", postpone_claim},
+    {"list_queues", list_queues},
+    {"queue_items", queue_items},
+    {"pause_queue", pause_queue},
+    {"resume_queue", resume_queue},
+    {"retry_item", retry_item},
+    {"remove_item", remove_item},
     {"purge_queue", purge_queue},
     {"reset_queue", reset_queue},
     {NULL, NULL},

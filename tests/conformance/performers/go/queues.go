@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"sync/atomic"
 
 	"quorate.io/quorate"
@@ -30,7 +31,45 @@ func init() {
 				IdempotencyKey: nonZero(a, "idempotency_key", a.text),
 				Delay:          a.duration("delay_ms"),
 			}
-			out.set("added", must(queue(a).Put(ctx, a.bytes("value"), &options)))
+			id := must(queue(a).Put(ctx, a.bytes("value"), &options))
+			out.set("added", id != "", "id", id)
+		},
+		"enqueue_all": func(ctx context.Context, a arguments, out fields) {
+			items := make([]quorate.NewItem, a.int("count"))
+			for i := range items {
+				items[i].Value = []byte(strconv.Itoa(i))
+			}
+			out.set("count", len(must(queue(a).PutAll(ctx, items))))
+		},
+		"reject_claim": func(ctx context.Context, a arguments, _ fields) {
+			cause := errors.New(a.text("last_error"))
+			check(named[*quorate.Claim](a, "holding").Reject(ctx, cause))
+		},
+		"postpone_claim": func(ctx context.Context, a arguments, _ fields) {
+			delay := a.duration("delay_ms")
+			check(named[*quorate.Claim](a, "holding").Postpone(ctx, delay))
+		},
+		"list_queues": func(ctx context.Context, a arguments, out fields) {
+			out.set("count", len(must(client(a).Queues(ctx, a.text("prefix")))))
+		},
+		"queue_items": func(ctx context.Context, a arguments, out fields) {
+			items := must(queue(a).Items(ctx, a.text("state"), 100))
+			out.set("items", len(items))
+			if len(items) > 0 {
+				out.set("id", items[0].ID, "has_holder", items[0].Holder != "", "is_delayed", items[0].DueIn > 0)
+			}
+		},
+		"retry_item": func(ctx context.Context, a arguments, out fields) {
+			out.set("found", must(queue(a).Retry(ctx, a.text("id"))))
+		},
+		"remove_item": func(ctx context.Context, a arguments, out fields) {
+			out.set("found", must(queue(a).Remove(ctx, a.text("id"))))
+		},
+		"pause_queue": func(ctx context.Context, a arguments, _ fields) {
+			check(queue(a).Pause(ctx))
+		},
+		"resume_queue": func(ctx context.Context, a arguments, _ fields) {
+			check(queue(a).Resume(ctx))
 		},
 		"claim": func(ctx context.Context, a arguments, out fields) {
 			q := queue(a)
@@ -74,7 +113,7 @@ func init() {
 		},
 		"queue_status": func(ctx context.Context, a arguments, out fields) {
 			s := must(queue(a).Status(ctx))
-			out.set("ready", s.Ready, "claimed", s.Claimed, "delayed", s.Delayed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open)
+			out.set("ready", s.Ready, "claimed", s.Claimed, "delayed", s.Delayed, "dead", s.Dead, "waiting", s.Waiting, "open", s.Open, "paused", s.Paused)
 		},
 		"dead_letters": func(ctx context.Context, a arguments, out fields) {
 			// The method has no default, so this is that of the other SDKs.

@@ -46,8 +46,38 @@ export async function enqueue(args, signal) {
     signal,
   });
   args.end();
-  return new Fields({ added: await queue.put(value, options) });
+  const id = await queue.put(value, options);
+  return new Fields({ added: id !== null, id: id ?? '' });
 }
+
+/** An operation that calls a method with the one argument that `read` returns. */
+function passing(key, name, read, respond = () => nothing) {
+  return async (args, signal) => {
+    const [handle, argument] = [named(args, key), read(args)];
+    args.end();
+    return respond(await handle[name](argument, { signal }));
+  };
+}
+
+const numbers = (args) => Array.from({ length: args.number('count') }, (_, index) => String(index));
+const length = (list) => counted(list.length);
+const found = (found) => new Fields({ found });
+
+function listed(items) {
+  if (items.length === 0) return new Fields({ items: 0 });
+  const [{ id, holder, dueInMs }] = items;
+  return new Fields({ items: items.length, id, has_holder: holder !== null, is_delayed: dueInMs !== null });
+}
+
+export const enqueue_all = passing('queue', 'putAll', numbers, length);
+export const reject_claim = passing('holding', 'reject', (args) => args.text('last_error'));
+export const postpone_claim = passing('holding', 'postpone', (args) => args.duration('delay'));
+export const list_queues = passing('client', 'queues', (args) => ({ prefix: args.text('prefix') }), length);
+export const queue_items = passing('queue', 'items', (args) => ({ state: args.text('state') }), listed);
+export const retry_item = passing('queue', 'retry', (args) => args.text('id'), found);
+export const remove_item = passing('queue', 'remove', (args) => args.text('id'), found);
+export const pause_queue = method('queue', 'pause');
+export const resume_queue = method('queue', 'resume');
 
 export async function claim(args, signal) {
   const as = args.neededText('as');

@@ -43,7 +43,49 @@ class RecipeOperations(Operations):
             delay=arguments.seconds("delay_ms"),
         )
         arguments.end()
-        return Fields(added=await done(queue.put(value, **options)))
+        id = await done(queue.put(value, **options))
+        return Fields(added=id is not None, id=id or "")
+
+    async def enqueue_all(self, arguments: Arguments) -> Fields:
+        values = map(str, range(arguments.number("count") or 0))
+        return Fields(count=len(await done(self._only(arguments, "queue").put_all(values))))
+
+    async def reject_claim(self, arguments: Arguments) -> Fields:
+        error = arguments.text("last_error")
+        await done(self._only(arguments, "holding").reject(error))
+        return Fields()
+
+    async def postpone_claim(self, arguments: Arguments) -> Fields:
+        delay = arguments.seconds("delay_ms")
+        await done(self._only(arguments, "holding").postpone(delay))
+        return Fields()
+
+    async def list_queues(self, arguments: Arguments) -> Fields:
+        prefix = arguments.text("prefix")
+        return Fields(count=len(await done(self._only(arguments, "client").queues(prefix))))
+
+    async def queue_items(self, arguments: Arguments) -> Fields:
+        state = arguments.text("state")
+        if not (items := await done(self._only(arguments, "queue").items(state))):
+            return Fields(items=0)
+        first = items[0]
+        return Fields(items=len(items), id=first.id, has_holder=bool(first.holder), is_delayed=bool(first.due_in))
+
+    async def retry_item(self, arguments: Arguments) -> Fields:
+        id = arguments.text("id")
+        return Fields(found=await done(self._only(arguments, "queue").retry(id)))
+
+    async def remove_item(self, arguments: Arguments) -> Fields:
+        id = arguments.text("id")
+        return Fields(found=await done(self._only(arguments, "queue").remove(id)))
+
+    async def pause_queue(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "queue").pause())
+        return Fields()
+
+    async def resume_queue(self, arguments: Arguments) -> Fields:
+        await done(self._only(arguments, "queue").resume())
+        return Fields()
 
     async def claim(self, arguments: Arguments) -> Fields:
         queue, name = self._named(arguments, "queue"), arguments.needed_text("as")
@@ -87,7 +129,7 @@ class RecipeOperations(Operations):
 
     async def queue_status(self, arguments: Arguments) -> Fields:
         status = await done(self._only(arguments, "queue").status())
-        keys = ("ready", "claimed", "delayed", "dead", "waiting", "open")
+        keys = ("ready", "claimed", "delayed", "dead", "waiting", "open", "paused")
         return Fields(**{key: getattr(status, key) for key in keys})
 
     async def dead_letters(self, arguments: Arguments) -> Fields:

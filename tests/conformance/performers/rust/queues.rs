@@ -57,8 +57,77 @@ pub(crate) async fn enqueue(arguments: &mut Arguments) -> Done {
     if let Some(delay) = arguments.millis("delay_ms")? {
         options = options.delay(delay);
     }
-    let added = last_argument(arguments)?.put_with(value, options).await?;
-    Ok(one("added", added))
+    let id = last_argument(arguments)?.put_with(value, options).await?;
+    let mut fields = one("added", id.is_some());
+    fields.set("id", id.unwrap_or_default());
+    Ok(fields)
+}
+
+pub(crate) async fn enqueue_all(arguments: &mut Arguments) -> Done {
+    let count: usize = arguments.needed("count", Arguments::number)?;
+    let items = (0..count).map(|index| (index.to_string().into(), ItemOptions::new()));
+    let ids = last_argument(arguments)?.put_all(items.collect()).await?;
+    Ok(one("count", ids.len()))
+}
+
+pub(crate) async fn reject_claim(arguments: &mut Arguments) -> Done {
+    let error = arguments.needed("last_error", Arguments::text)?;
+    let Holding::Claim(claim) = given_up(arguments)? else {
+        return Err(unknown("no claim"));
+    };
+    claim.reject(error).await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn postpone_claim(arguments: &mut Arguments) -> Done {
+    let delay = arguments.needed("delay_ms", Arguments::millis)?;
+    let Holding::Claim(claim) = given_up(arguments)? else {
+        return Err(unknown("no claim"));
+    };
+    claim.postpone(delay).await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn list_queues(arguments: &mut Arguments) -> Done {
+    let client = NAMES.client(arguments)?;
+    let prefix = arguments.needed("prefix", Arguments::text)?;
+    arguments.end()?;
+    Ok(one("count", client.queues(prefix).await?.len()))
+}
+
+pub(crate) async fn queue_items(arguments: &mut Arguments) -> Done {
+    let state = arguments.needed("state", Arguments::text)?.parse()?;
+    let items = last_argument(arguments)?.items(state, DEAD_LETTERS).await?;
+    let mut fields = one("items", items.len());
+    if let Some(first) = items.first() {
+        fields.set("id", &first.id);
+        fields.show("has_holder", first.holder.is_some());
+        fields.show("is_delayed", first.due_in.is_some());
+    }
+    Ok(fields)
+}
+
+pub(crate) async fn change_item(arguments: &mut Arguments, removes: bool) -> Done {
+    let id = arguments.needed("id", Arguments::text)?;
+    let queue = last_argument(arguments)?;
+    Ok(one(
+        "found",
+        if removes {
+            queue.remove(&id).await?
+        } else {
+            queue.retry(&id).await?
+        },
+    ))
+}
+
+pub(crate) async fn pause_queue(arguments: &mut Arguments) -> Done {
+    last_argument(arguments)?.pause().await?;
+    Ok(Fields::new())
+}
+
+pub(crate) async fn resume_queue(arguments: &mut Arguments) -> Done {
+    last_argument(arguments)?.resume().await?;
+    Ok(Fields::new())
 }
 
 pub(crate) async fn claim(arguments: &mut Arguments) -> Done {
@@ -140,6 +209,7 @@ pub(crate) async fn queue_status(arguments: &mut Arguments) -> Done {
     fields.show("dead", status.dead);
     fields.show("waiting", status.waiting);
     fields.show("open", status.open);
+    fields.show("paused", status.paused);
     Ok(fields)
 }
 

@@ -106,7 +106,7 @@ impl Recipes {
                 history: Arc::clone(&history),
                 stop: stop.subscribe(),
             };
-            let queue = queue::handle(&client, has_priorities);
+            let queue = queue::handle(&client);
             workers.spawn(queue::produce(worker(), queue.clone(), has_priorities));
             workers.spawn(queue::consume(worker(), queue.clone()));
             workers.spawn(permits::hold(worker(), &[Kind::Permit]));

@@ -12,14 +12,9 @@ use super::worker::Worker;
 /// Producers wait at this backlog, so that draining the queue is quick however slow the consumers were.
 const MAX_PENDING: usize = 6;
 
-pub(super) fn handle(client: &Client, has_priorities: bool) -> Queue {
+pub(super) fn handle(client: &Client) -> Queue {
     // Few deliveries, so that some items are set aside and requeued.
-    let queue = client.queue("recipes/jobs").ttl(TTL).max_deliveries(2);
-    if has_priorities {
-        queue.priority()
-    } else {
-        queue
-    }
+    client.queue("recipes/jobs").ttl(TTL).max_deliveries(2)
 }
 
 pub(super) async fn produce(mut worker: Worker, queue: Queue, has_priorities: bool) {

@@ -153,6 +153,10 @@ fn rpcs() -> BTreeMap<String, (Rule, Vec<u8>)> {
     rule!(Right, "quorate.v1.Alerts", "SetSilence ClearSilence", v1::ClearSilenceRequest { target: Some(v1::AlertTarget::default()) });
     rule!(User, "quorate.v1.Holders", "AnnounceHolders");
     rule!(Right, "quorate.v1.Holders", "GetHolder", v1::GetHolderRequest { key: "t" });
+    let sweep = v1::queue_change::Action::Control(v1::QueueControl::default());
+    rule!(Right, "quorate.v1.Queues", "ChangeQueue", v1::QueueChange { queue: "jobs", action: Some(sweep) });
+    rule!(Right, "quorate.v1.Queues", "AwaitQueueTurn GetQueue ListQueueItems", v1::ListQueueItemsRequest { queue: "jobs", limit: 1_u32 });
+    rule!(Right, "quorate.v1.Queues", "ListQueues");
     rule!(User, "quorate.v1.Quotas", "ListQuotas");
     rule!(Root, "quorate.v1.Quotas", "SetQuota DeleteQuota");
     rule!(User, "quorate.v1.Standby", "StandbyStatus");

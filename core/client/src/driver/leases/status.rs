@@ -5,8 +5,8 @@
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use antidote::Mutex;
@@ -48,6 +48,8 @@ pub(crate) struct LeaseStatus {
     /// The guards with this lease whose work may be running. While there is one, nothing revokes the lease.
     guards: AtomicUsize,
     has_revoker: AtomicBool,
+    /// The TTL of a lease that has no deadline on this side.
+    patience: OnceLock<Duration>,
 }
 
 #[derive(Debug)]
@@ -64,7 +66,17 @@ impl LeaseStatus {
             lost: CancellationToken::new(),
             guards: AtomicUsize::new(0),
             has_revoker: AtomicBool::new(false),
+            patience: OnceLock::new(),
         })
+    }
+
+    /// From now on the lease is lost only when a server says so, and is renewed through any outage.
+    pub(crate) fn outlast_outages(&self, ttl: Duration) {
+        let _ = self.patience.set(ttl);
+    }
+
+    pub(super) fn patience(&self) -> Option<Duration> {
+        self.patience.get().copied()
     }
 
     pub(crate) fn is_guarding(&self) -> bool {
@@ -97,7 +109,7 @@ impl LeaseStatus {
         }
     }
 
-    pub(super) fn lose(&self) {
+    pub(crate) fn lose(&self) {
         let term = self.term.lock();
         if term.is_some() {
             self.lost.cancel();
@@ -114,17 +126,19 @@ impl LeaseStatus {
     /// Reads the clock, and signals the loss if nothing has yet.
     pub(crate) fn is_lost(&self) -> bool {
         if let Some(term) = &*self.term.lock()
-            && (term.deadline <= boot_time() || term.cluster_replaced.is_cancelled())
+            && ((self.patience().is_none() && term.deadline <= boot_time())
+                || term.cluster_replaced.is_cancelled())
         {
             self.lost.cancel();
         }
         self.lost.is_cancelled()
     }
 
-    /// The time until the deadline; zero once it has passed.
+    /// The time until the deadline; zero once it has passed. Without a deadline, the TTL.
     pub(crate) fn remaining(&self) -> Duration {
         let deadline = self.term.lock().as_ref().map(|term| term.deadline);
-        deadline.unwrap_or_default().saturating_sub(boot_time())
+        self.patience()
+            .unwrap_or_else(|| deadline.unwrap_or_default().saturating_sub(boot_time()))
     }
 
     /// Resolves at the loss. Every poll reads the clock, so a timeout around it cannot win after a pause.

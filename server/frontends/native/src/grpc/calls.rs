@@ -14,6 +14,7 @@ use quorate_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest, TxnRequest, 
 use quorate_proto::v1::call_answer::Body as Answer;
 use quorate_proto::v1::call_request::Body as Call;
 use quorate_proto::v1::calls_server::{Calls, CallsServer};
+use quorate_proto::v1::queue_change::Action;
 use quorate_proto::v1::{CallAnswer, CallAnswers, CallRequest, CallRequests};
 use quorate_scheduler::{Lane, has_turns, poll_turn};
 use quorate_server_api::budget::{Held, Hold, Scope, read, written};
@@ -213,6 +214,7 @@ fn method(request: &CallRequest) -> Method {
         Some(Call::DeleteRange(_)) => Method::CALL_DELETE_RANGE,
         Some(Call::LeaseGrant(_)) => Method::CALL_LEASE_GRANT,
         Some(Call::LeaseRevoke(_)) => Method::CALL_LEASE_REVOKE,
+        Some(Call::Queue(_)) => Method::CALL_QUEUE,
         None => Method::CALL_OTHER,
     }
 }
@@ -258,6 +260,10 @@ async fn make(
         Call::LeaseRevoke(request) => {
             written(service.lease_revoke(caller, request).await?)?.map(Answer::LeaseRevoke)
         }
+        Call::Queue(change) => {
+            let outcome = Box::pin(service.change_queue(caller, change)).await?;
+            written(outcome)?.map(Answer::Queue)
+        }
     })
 }
 
@@ -297,6 +303,7 @@ fn may_return_many(request: &CallRequest) -> bool {
         Some(Call::Range(request)) => range(request),
         Some(Call::DeleteRange(request)) => delete(request),
         Some(Call::Txn(request)) => txn(request),
+        Some(Call::Queue(change)) => matches!(change.action, Some(Action::Round(_))),
         _ => false,
     }
 }

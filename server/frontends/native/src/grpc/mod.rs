@@ -8,6 +8,7 @@ mod configs;
 mod holders;
 mod links;
 mod policies;
+mod queues;
 mod quotas;
 mod registry;
 mod rollouts;
@@ -30,6 +31,7 @@ pub(crate) fn add(service: &Service, routes: Routes) -> Routes {
         .add_service(holders::server(service.clone()))
         .add_service(links::server(service.clone()))
         .add_service(policies::server(service.clone()))
+        .add_service(queues::server(service.clone()))
         .add_service(quotas::server(service.clone()))
         .add_service(rollouts::server(service.clone()))
         .add_service(rollouts::alerts(service.clone()))

@@ -29,6 +29,7 @@ mod page;
 mod partitions;
 mod policies;
 mod prometheus;
+mod queue_items;
 mod queues;
 mod quotas;
 mod registration;
@@ -84,6 +85,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Keys", keys::routes()),
         Group::new("Locks", locks::routes()),
         Group::new("Queues", queues::routes()),
+        Group::without_host_check("Queues", queue_items::routes()),
         Group::new("Jobs", jobs::routes()),
         Group::new("Partitions", partitions::routes()),
         Group::new("Access", users::routes()),

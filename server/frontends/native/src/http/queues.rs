@@ -48,7 +48,7 @@ async fn list_queues(
         after: query.after.clone(),
         limit: page::size(query.limit),
     };
-    respond(|| service.list_queues(&caller, search())).await
+    respond(|| service.queue_page(&caller, search())).await
 }
 
 #[derive(Deserialize, IntoParams)]

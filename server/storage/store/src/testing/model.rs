@@ -143,6 +143,7 @@ impl Model {
             | Op::Amend(_)
             | Op::V2(_)
             | Op::Consul(_)
+            | Op::Queue(_)
             | Op::Bounded(_)
             | Op::Attributed(_)
             | Op::Auth(_)

@@ -21,6 +21,10 @@ import io.quorate.Run;
 import io.quorate.WorkQueue;
 import java.time.Instant;
 import java.util.List;
+import java.util.Locale;
+import io.quorate.ItemState;
+import io.quorate.NewItem;
+import java.util.stream.IntStream;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
@@ -49,12 +53,61 @@ final class RecipeOps {
     c.optional("name", TEXT).ifPresent(options::name);
     c.optional("idempotency_key", TEXT).ifPresent(options::idempotencyKey);
     c.optional("delay_ms", MILLIS).ifPresent(options::delay);
-    return new Fields().set("added", c.call(queueOf(c), "put", c.bytes("value"), options));
+    // Kotlin returns null where Java has an empty Optional.
+    Object result = c.call(queueOf(c), "put", c.bytes("value"), options);
+    Object id = result instanceof Optional<?> optional ? optional.orElse(null) : result;
+    return new Fields().set("added", id != null).set("id", id == null ? "" : id);
+  }
+
+  static Fields enqueueAll(Command c) {
+    var numbers = IntStream.range(0, c.optional("count", INT).orElseThrow());
+    List<?> ids = c.call(queueOf(c), "putAll", numbers.mapToObj(n -> new NewItem("" + n)).toList());
+    return new Fields().set("count", ids.size());
+  }
+
+  static void rejectClaim(Command c) {
+    c.call(c.named("holding", Claim.class), "reject", c.text("last_error"));
+  }
+
+  static void postponeClaim(Command c) {
+    c.call(c.named("holding", Claim.class), "postpone", c.optional("delay_ms", MILLIS).orElseThrow());
+  }
+
+  static Fields listQueues(Command c) {
+    List<String> names = c.call(c.client(), "queues", c.text("prefix"));
+    return new Fields().set("count", names.size());
+  }
+
+  static Fields queueItems(Command c) {
+    var state = ItemState.valueOf(c.text("state").toUpperCase(Locale.ROOT));
+    List<QueueItem> items = c.call(queueOf(c), "items", state, 100);
+    var fields = new Fields().set("items", items.size());
+    if (items.isEmpty()) {
+      return fields;
+    }
+    QueueItem first = items.get(0);
+    return fields.set("id", first.id()).set("has_holder", first.holder().isPresent()).set("is_delayed", first.dueIn().isPresent());
+  }
+
+  static Fields retryItem(Command c) {
+    return new Fields().set("found", c.call(queueOf(c), "retry", c.text("id")));
+  }
+
+  static Fields removeItem(Command c) {
+    return new Fields().set("found", c.call(queueOf(c), "remove", c.text("id")));
+  }
+
+  static void pauseQueue(Command c) {
+    c.call(queueOf(c), "pause");
+  }
+
+  static void resumeQueue(Command c) {
+    c.call(queueOf(c), "resume");
   }
 
   static Fields claim(Command c) {
     Claim claim = c.call(queueOf(c), "claim", c.timeout());
-    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries(), claim.lastError());
+    var item = new QueueItem(claim.value(), claim.name(), claim.priority(), claim.deliveries(), claim.lastError(), claim.id(), claim.traceparent(), Optional.empty(), Optional.empty(), Optional.empty());
     return Values.item(HoldingOps.acquired(c, claim), item);
   }
 
@@ -81,7 +134,8 @@ final class RecipeOps {
         .set("delayed", status.delayed())
         .set("dead", status.dead())
         .set("waiting", status.waiting())
-        .set("open", status.open());
+        .set("open", status.open())
+        .set("paused", status.paused());
   }
 
   static Fields deadLetters(Command c) {

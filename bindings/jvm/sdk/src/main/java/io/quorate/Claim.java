@@ -2,6 +2,7 @@ package io.quorate;
 
 import io.quorate.internal.RawClient;
 import io.quorate.internal.Value;
+import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -18,6 +19,21 @@ public final class Claim extends Guard {
     item = QueueItem.from(Objects.requireNonNull(((Value.Guard) value).getItem()));
   }
 
+  /** The item's id. */
+  public String id() {
+    return item.id();
+  }
+
+  /** The W3C header of the trace in which the item was put. A worker continues that trace. */
+  public Optional<String> traceparent() {
+    return item.traceparent();
+  }
+
+  CallContext context() {
+    CallContext outer = CallContext.current();
+    return traceparent().map(header -> outer.withTrace(header, null)).orElse(outer);
+  }
+
   /** The item's content. */
   public Bytes value() {
     return item.value();
@@ -28,7 +44,7 @@ public final class Claim extends Guard {
     return item.name();
   }
 
-  /** The item's priority: lower numbers come first; 0 in a FIFO queue. */
+  /** The item's priority: lower numbers come first. */
   public int priority() {
     return item.priority();
   }
@@ -76,6 +92,36 @@ public final class Claim extends Guard {
   /** The asynchronous form of {@link #release(ReleaseOptions)}. */
   public CompletableFuture<Void> releaseAsync(ReleaseOptions options) {
     return releaseOp(options).future();
+  }
+
+  /** Sets the item aside as a dead letter now, because no retry can help. */
+  public void reject(String error) {
+    rejectOp(error).awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #reject(String)}. */
+  public CompletableFuture<Void> rejectAsync(String error) {
+    return rejectOp(error).future();
+  }
+
+  Pending<Void> rejectOp(String error) {
+    String text = JobFailures.printable(Objects.requireNonNull(error, "error"));
+    return endOp(() -> raw.rejectClaim(text));
+  }
+
+  /** Returns the item after a delay. This delivery does not count. */
+  public void postpone(Duration delay) {
+    postponeOp(delay).awaitUninterruptibly();
+  }
+
+  /** The asynchronous form of {@link #postpone(Duration)}. */
+  public CompletableFuture<Void> postponeAsync(Duration delay) {
+    return postponeOp(delay).future();
+  }
+
+  Pending<Void> postponeOp(Duration delay) {
+    Objects.requireNonNull(delay, "delay");
+    return endOp(() -> raw.postponeClaim(Native.nanos(delay)));
   }
 
   Pending<Void> releaseOp(ReleaseOptions options) {

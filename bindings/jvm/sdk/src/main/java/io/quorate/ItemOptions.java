@@ -14,7 +14,7 @@ public final class ItemOptions {
   /** No options. */
   public ItemOptions() {}
 
-  /** In a priority queue, 0 to 65535; lower numbers come first. */
+  /** 0 to 65535; lower numbers come first. */
   public ItemOptions priority(int priority) {
     this.priority = (long) priority;
     return this;

@@ -10,7 +10,6 @@ import org.jspecify.annotations.Nullable;
  * calls throw {@link ConflictException}.
  */
 public final class QueueOptions {
-  boolean priority;
   @Nullable Duration ttl;
   @Nullable Long maxDeliveries;
   @Nullable Long opensAtSize;
@@ -21,9 +20,8 @@ public final class QueueOptions {
   /** The default settings. */
   public QueueOptions() {}
 
-  /** Delivers by priority, lower numbers first, instead of in the order of arrival. */
+  /** Has no effect, since every queue takes priorities. */
   public QueueOptions priority(boolean priority) {
-    this.priority = priority;
     return this;
   }
 

@@ -11,9 +11,10 @@ import io.quorate.internal.Value;
  * @param waiting consumers that wait for an item
  * @param open {@code false} until a conditional queue has opened
  * @param delayed items that wait for the end of a delay
+ * @param paused whether it is paused
  */
 public record QueueStatus(
-    long ready, long claimed, long dead, long waiting, boolean open, long delayed) {
+    long ready, long claimed, long dead, long waiting, boolean open, long delayed, boolean paused) {
   static QueueStatus from(Value value) {
     Value.QueueStatus status = (Value.QueueStatus) value;
     return new QueueStatus(
@@ -22,6 +23,6 @@ public record QueueStatus(
         status.getDead(),
         status.getWaiting(),
         status.getOpened(),
-        status.getDelayed());
+        status.getDelayed(), status.getPaused());
   }
 }

@@ -329,6 +329,20 @@ public final class QuorateClient implements AutoCloseable {
     return new WorkQueue(raw, name, options);
   }
 
+  /** The names of the queues that have this prefix, and which the user may read. */
+  public List<String> queues(String prefix) {
+    return queuesOp(prefix).await();
+  }
+
+  /** The asynchronous form of {@link #queues(String)}. */
+  public CompletableFuture<List<String>> queuesAsync(String prefix) {
+    return queuesOp(prefix).future();
+  }
+
+  Pending<List<String>> queuesOp(String prefix) {
+    return Pending.of(() -> raw.queues(prefix), names -> List.copyOf(((Value.Texts) names).getTexts()));
+  }
+
   /** Names a barrier. */
   public Barrier barrier(String name) {
     return new Barrier(raw, name);

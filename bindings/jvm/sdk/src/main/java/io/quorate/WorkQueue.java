@@ -1,11 +1,15 @@
 package io.quorate;
 
+import io.quorate.adapter.Tracing;
 import io.quorate.internal.RawClient;
 import io.quorate.internal.RawQueue;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.util.List;
+import java.util.Locale;
+import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.function.Function;
@@ -14,7 +18,7 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A queue that delivers each item until a consumer acknowledges it. Keep the object and share it:
- * it caches settings and leases.
+ * it reuses its leases.
  */
 public final class WorkQueue {
   /** The work on one item; see {@link WorkQueue#runWorker(Job)}. */
@@ -25,6 +29,7 @@ public final class WorkQueue {
   }
 
   static final int DEAD_LETTERS = 100;
+  private static final Tracing TRACING = Tracing.global();
 
   private final CompletableFuture<Void> stopped = new CompletableFuture<>();
   private final RawClient client;
@@ -43,7 +48,6 @@ public final class WorkQueue {
                     limited ->
                         limited.queue(
                             name,
-                            options.priority,
                             Native.nanosOrNull(options.ttl),
                             options.maxDeliveries,
                             options.opensAtSize,
@@ -56,62 +60,73 @@ public final class WorkQueue {
     return name;
   }
 
-  /** Adds an item, and returns {@code true}. */
-  public boolean put(String value) {
+  /** Adds an item, and returns its id. */
+  public Optional<String> put(String value) {
     return putOp(() -> Bytes.of(value, "value"), new ItemOptions()).await();
   }
 
   /** The asynchronous form of {@link #put(String)}. */
-  public CompletableFuture<Boolean> putAsync(String value) {
+  public CompletableFuture<Optional<String>> putAsync(String value) {
     return putOp(() -> Bytes.of(value, "value"), new ItemOptions()).future();
   }
 
-  /** Adds an item, and returns {@code true}. */
-  public boolean put(Bytes value) {
+  /** Adds an item, and returns its id. */
+  public Optional<String> put(Bytes value) {
     return putOp(() -> value, new ItemOptions()).await();
   }
 
   /** The asynchronous form of {@link #put(Bytes)}. */
-  public CompletableFuture<Boolean> putAsync(Bytes value) {
+  public CompletableFuture<Optional<String>> putAsync(Bytes value) {
     return putOp(() -> value, new ItemOptions()).future();
   }
 
   /**
-   * Adds an item. Returns {@code false}, and adds nothing, if its idempotency key was used
+   * Adds an item, and returns its id. Returns none, and adds nothing, if its idempotency key was used
    * recently.
    */
-  public boolean put(String value, ItemOptions options) {
+  public Optional<String> put(String value, ItemOptions options) {
     return putOp(() -> Bytes.of(value, "value"), options).await();
   }
 
   /** The asynchronous form of {@link #put(String, ItemOptions)}. */
-  public CompletableFuture<Boolean> putAsync(String value, ItemOptions options) {
+  public CompletableFuture<Optional<String>> putAsync(String value, ItemOptions options) {
     return putOp(() -> Bytes.of(value, "value"), options).future();
   }
 
   /** Like {@link #put(String, ItemOptions)}, with a binary value. */
-  public boolean put(Bytes value, ItemOptions options) {
+  public Optional<String> put(Bytes value, ItemOptions options) {
     return putOp(() -> value, options).await();
   }
 
   /** The asynchronous form of {@link #put(Bytes, ItemOptions)}. */
-  public CompletableFuture<Boolean> putAsync(Bytes value, ItemOptions options) {
+  public CompletableFuture<Optional<String>> putAsync(Bytes value, ItemOptions options) {
     return putOp(() -> value, options).future();
   }
 
-  Pending<Boolean> putOp(Supplier<Bytes> value, ItemOptions options) {
-    return Pending.flag(
-        () -> {
-          byte[] item = Bytes.array(value.get(), "value");
-          return options.delay == null
-              ? raw.put(item, options.priority, options.name, options.idempotencyKey)
-              : raw.putDelayed(
-                  item,
-                  options.priority,
-                  options.name,
-                  options.idempotencyKey,
-                  Native.nanos(options.delay));
-        });
+  Pending<Optional<String>> putOp(Supplier<Bytes> value, ItemOptions options) {
+    return send(() -> List.of(new NewItem(value.get(), options))).map(ids -> ids.get(0));
+  }
+
+  /** Adds many items in order, in few requests. Returns for each what {@code put} would. */
+  public List<Optional<String>> putAll(List<NewItem> items) {
+    return putAllOp(items).await();
+  }
+
+  /** The asynchronous form of {@link #putAll(List)}. */
+  public CompletableFuture<List<Optional<String>>> putAllAsync(List<NewItem> items) {
+    return putAllOp(items).future();
+  }
+
+  Pending<List<Optional<String>>> putAllOp(List<NewItem> items) {
+    return send(() -> items);
+  }
+
+  private Pending<List<Optional<String>>> send(Supplier<List<NewItem>> items) {
+    String active = TRACING.parent(Map.of()).traceparent();
+    String trace = active.isEmpty() ? CallContext.current().traceparent().orElse("") : active;
+    return Pending.of(
+        () -> raw.putAll(items.get().stream().map(NewItem::raw).toList(), trace),
+        ids -> ((Value.Texts) ids).getTexts().stream().map(id -> Optional.of(id).filter(text -> !text.isEmpty())).toList());
   }
 
   /**
@@ -137,13 +152,23 @@ public final class WorkQueue {
 
   /** Like {@link #runWorker(Job)}, with options. */
   public void runWorker(WorkerOptions options, Job job) {
-    loop(options).run(Objects.requireNonNull(job, "job")::run);
+    Objects.requireNonNull(job, "job");
+    loop(options).run(claim -> {
+      try (var scope = claim.context().attach()) {
+        job.run(claim);
+      }
+    });
   }
 
   /** The asynchronous form of {@link #runWorker(WorkerOptions, Job)}. */
   public CompletableFuture<Void> runWorkerAsync(
       WorkerOptions options, Function<Claim, ? extends CompletionStage<?>> job) {
-    return loop(options).future(job);
+    Objects.requireNonNull(job, "job");
+    return loop(options).future(claim -> {
+      try (var scope = claim.context().attach()) {
+        return job.apply(claim);
+      }
+    });
   }
 
   JobLoop<Claim> loop(WorkerOptions options) {
@@ -244,9 +269,79 @@ public final class WorkQueue {
   }
 
   Pending<List<QueueItem>> deadLettersOp(int limit) {
+    return itemsOp(ItemState.DEAD, limit);
+  }
+
+  /** The first {@code limit} items in a state; at most 1000. */
+  public List<QueueItem> items(ItemState state, int limit) {
+    return itemsOp(state, limit).await();
+  }
+
+  /** The asynchronous form of {@link #items(ItemState, int)}. */
+  public CompletableFuture<List<QueueItem>> itemsAsync(ItemState state, int limit) {
+    return itemsOp(state, limit).future();
+  }
+
+  Pending<List<QueueItem>> itemsOp(ItemState state, int limit) {
     return Pending.of(
-        () -> raw.deadLetters(limit),
+        () -> raw.items(state.name().toLowerCase(Locale.ROOT), limit),
         value -> ((Value.Items) value).getItems().stream().map(QueueItem::from).toList());
+  }
+
+  /** Makes a delayed item or a dead letter ready now. Returns whether the queue has the item. */
+  public boolean retry(String id) {
+    return retryOp(id).await();
+  }
+
+  /** The asynchronous form of {@link #retry(String)}. */
+  public CompletableFuture<Boolean> retryAsync(String id) {
+    return retryOp(id).future();
+  }
+
+  Pending<Boolean> retryOp(String id) {
+    return Pending.flag(() -> raw.retry(id));
+  }
+
+  /** Deletes an item in any state. Returns whether the queue had it. */
+  public boolean remove(String id) {
+    return removeOp(id).await();
+  }
+
+  /** The asynchronous form of {@link #remove(String)}. */
+  public CompletableFuture<Boolean> removeAsync(String id) {
+    return removeOp(id).future();
+  }
+
+  Pending<Boolean> removeOp(String id) {
+    return Pending.flag(() -> raw.remove(id));
+  }
+
+  /** Delivers no item until {@link #resume()}. Puts and running jobs go on. */
+  public void pause() {
+    pauseOp().await();
+  }
+
+  /** The asynchronous form of {@link #pause()}. */
+  public CompletableFuture<Void> pauseAsync() {
+    return pauseOp().future();
+  }
+
+  Pending<Void> pauseOp() {
+    return Pending.of(raw::pause);
+  }
+
+  /** Ends a pause. */
+  public void resume() {
+    resumeOp().await();
+  }
+
+  /** The asynchronous form of {@link #resume()}. */
+  public CompletableFuture<Void> resumeAsync() {
+    return resumeOp().future();
+  }
+
+  Pending<Void> resumeOp() {
+    return Pending.of(raw::resume);
   }
 
   /** Makes the items that were set aside ready again, with no deliveries; returns how many. */
@@ -278,7 +373,7 @@ public final class WorkQueue {
   }
 
   /**
-   * Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
+   * Allows new settings. Items stay, and a closed queue stays closed.
    */
   public void reset() {
     resetOp().await();

@@ -10,11 +10,11 @@ import kotlin.jvm.optionals.getOrNull
 public suspend fun WorkQueue.awaitPut(
     value: String,
     options: ItemOptions = ItemOptions(),
-): Boolean = awaitPut(Bytes.of(value), options)
+): String? = awaitPut(Bytes.of(value), options)
 
 /** The suspending form of [WorkQueue.put]. */
-public suspend fun WorkQueue.awaitPut(value: Bytes, options: ItemOptions = ItemOptions()): Boolean =
-    putOp({ value }, options).suspending()
+public suspend fun WorkQueue.awaitPut(value: Bytes, options: ItemOptions = ItemOptions()): String? =
+    putOp({ value }, options).suspending().getOrNull()
 
 /** The suspending form of [WorkQueue.claim]. */
 public suspend fun WorkQueue.awaitClaim(timeout: Duration? = null): Claim =
@@ -39,6 +39,33 @@ public suspend fun WorkQueue.awaitPurge(): Long = purgeOp().suspending()
 
 /** The suspending form of [WorkQueue.reset]. */
 public suspend fun WorkQueue.awaitReset(): Unit = resetOp().completing()
+
+/** The suspending form of [WorkQueue.putAll]. */
+public suspend fun WorkQueue.awaitPutAll(items: List<NewItem>): List<String?> = putAllOp(items).suspending().map { it.getOrNull() }
+
+/** The suspending form of [WorkQueue.items]. */
+public suspend fun WorkQueue.awaitItems(state: ItemState, limit: Int): List<QueueItem> = itemsOp(state, limit).suspending()
+
+/** The suspending form of [WorkQueue.retry]. */
+public suspend fun WorkQueue.awaitRetry(id: String): Boolean = retryOp(id).suspending()
+
+/** The suspending form of [WorkQueue.remove]. */
+public suspend fun WorkQueue.awaitRemove(id: String): Boolean = removeOp(id).suspending()
+
+/** The suspending form of [WorkQueue.pause]. */
+public suspend fun WorkQueue.awaitPause(): Unit = pauseOp().completing()
+
+/** The suspending form of [WorkQueue.resume]. */
+public suspend fun WorkQueue.awaitResume(): Unit = resumeOp().completing()
+
+/** The suspending form of [QuorateClient.queues]. */
+public suspend fun QuorateClient.awaitQueues(prefix: String): List<String> = queuesOp(prefix).suspending()
+
+/** The suspending form of [Claim.reject]. It also runs in a cancelled coroutine. */
+public suspend fun Claim.awaitReject(error: String): Unit = rejectOp(error).releasing()
+
+/** The suspending form of [Claim.postpone]. It also runs in a cancelled coroutine. */
+public suspend fun Claim.awaitPostpone(delay: Duration): Unit = postponeOp(delay).releasing()
 
 /** The suspending form of [Claim.ack]. It also runs in a cancelled coroutine. */
 public suspend fun Claim.awaitAck(): Unit = finishOp(null).releasing()

@@ -106,7 +106,7 @@ class JobsTest {
           throw new IOException();
         });
     assertEquals(List.of(false, false), interrupted);
-    assertEquals(new QueueStatus(0, 0, 0, 0, true, 0), queue.status());
+    assertEquals(new QueueStatus(0, 0, 0, 0, true, 0, false), queue.status());
   }
 
   /** Returns with the interrupt flag set. */
@@ -138,7 +138,7 @@ class JobsTest {
         };
     assertThrows(CancelledException.class, () -> queue.runWorker(job));
     assertTrue(Thread.interrupted());
-    assertEquals(new QueueStatus(1, 0, 0, 0, true, 0), queue.status());
+    assertEquals(new QueueStatus(1, 0, 0, 0, true, 0, false), queue.status());
   }
 
   private static boolean isJoining(Thread thread) {
@@ -208,7 +208,7 @@ class JobsTest {
     running.cancel(true);
     assertFalse(claim.isLost());
     finished.complete(null);
-    eventually(() -> queue.status().equals(new QueueStatus(1, 0, 0, 0, true, 0)));
+    eventually(() -> queue.status().equals(new QueueStatus(1, 0, 0, 0, true, 0, false)));
   }
 
   @Test

@@ -80,7 +80,7 @@ class LifecycleTest {
       assertEquals(2, claim.deliveries());
       claim.ack();
     }
-    assertEquals(new QueueStatus(0, 0, 0, 0, true, 0), queue.status());
+    assertEquals(new QueueStatus(0, 0, 0, 0, true, 0, false), queue.status());
   }
 
   @Test

@@ -65,6 +65,11 @@ public final class OpenTelemetryTracing implements Tracing {
       }
 
       @Override
+      public String traceparent() {
+        return inject(parent).getOrDefault("traceparent", "");
+      }
+
+      @Override
       public Span start(String name, Map<String, Object> attributes) {
         var builder = tracer.spanBuilder(name).setParent(parent).setSpanKind(SpanKind.CLIENT);
         var span = builder.setAllAttributes(convert(attributes)).startSpan();

@@ -30,6 +30,11 @@ public interface Tracing {
       return "";
     }
 
+    /** The header that names this place; empty outside a trace. */
+    default String traceparent() {
+      return "";
+    }
+
     /** Starts a client span. */
     Span start(String name, Map<String, Object> attributes);
   }

@@ -1,5 +1,7 @@
 //! Work queues on a real server: order, redelivery, conditions, cancellation, and lost responses.
 
+mod workers;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -8,11 +10,34 @@ use quorate::kv::RangeOptions;
 use quorate::queue::{Claim, ItemOptions, MAX_ITEM_BYTES, Queue};
 use quorate::watch::{EventKind, WatchOptions};
 use quorate::{Client, ErrorCode};
+use quorate_proto::etcdserverpb::LeaseRevokeRequest;
+use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_tests::proxy::Proxy;
-
-use crate::server::{Etcd, soon};
+use quorate_tests::server::Server;
 
 const AT_ONCE: Option<Duration> = Some(Duration::ZERO);
+
+fn connect(server: &Server) -> Client {
+    Client::builder()
+        .endpoints([server.address()])
+        .build()
+        .unwrap()
+}
+
+/// Waits for what must come, but not forever.
+async fn soon<F: Future>(future: F) -> F::Output {
+    tokio::time::timeout(Duration::from_secs(60), future)
+        .await
+        .unwrap()
+}
+
+async fn revoke(server: &Server, id: i64) {
+    let mut leases = LeaseClient::connect(server.url()).await.unwrap();
+    leases
+        .lease_revoke(LeaseRevokeRequest { id })
+        .await
+        .unwrap();
+}
 
 async fn claim(queue: &Queue) -> Claim {
     soon(queue.claim(None)).await.unwrap()
@@ -46,27 +71,25 @@ async fn await_counts(queue: &Queue, expected: [u64; 4]) {
 }
 
 /// Ends a claim's lease on the server, as its consumer's death does.
-async fn expire(etcd: &Etcd, client: &Client, claim: &Claim) {
+async fn expire(server: &Server, client: &Client, claim: &Claim) {
     let lease = client.get(claim.key()).await.unwrap().unwrap().lease;
-    let id = format!("{lease:x}");
-    etcd.run_etcdctl(&["lease", "revoke", &id]).await;
+    revoke(server, lease).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
 async fn queues_deliver_in_order_until_an_ack_or_the_last_delivery() {
-    let etcd = Etcd::start().await;
-    let client = etcd.client();
+    let server = Server::start().unwrap();
+    let client = connect(&server);
     Box::pin(fifo_order(&client)).await;
     Box::pin(priority_order(&client)).await;
-    Box::pin(redelivery(&etcd, &client)).await;
+    Box::pin(redelivery(&server, &client)).await;
     Box::pin(conditions(&client)).await;
     Box::pin(reset_keeps_items_held_and_ordered(&client)).await;
     Box::pin(only_a_condition_is_released(&client)).await;
     Box::pin(purge_leaves_a_queue_open(&client)).await;
     Box::pin(each_ready_item_of_the_name_opens(&client)).await;
     Box::pin(settings_and_limits(&client)).await;
-    Box::pin(many_consumers(&etcd)).await;
+    Box::pin(many_consumers(&server)).await;
 }
 
 async fn fifo_order(client: &Client) {
@@ -83,9 +106,9 @@ async fn fifo_order(client: &Client) {
     assert_eq!(drain(&queue).await, ["a", "b", ""]);
 
     let once = || queue.put_with("c", ItemOptions::new().idempotency_key("order 1"));
-    assert!(once().await.unwrap());
+    assert!(once().await.unwrap().is_some());
     assert_eq!(drain(&queue).await, ["c"]);
-    assert!(!once().await.unwrap());
+    assert_eq!(once().await, Ok(None));
     queue.put("d").await.unwrap();
     assert_eq!(queue.purge().await.unwrap(), 1);
     assert_eq!(drain(&client.queue("jobs/42")).await, ["other"]);
@@ -108,14 +131,14 @@ async fn priority_order(client: &Client) {
     assert_eq!(order, ["first", "a", "b", "c", "last"]);
 }
 
-async fn redelivery(etcd: &Etcd, client: &Client) {
+async fn redelivery(server: &Server, client: &Client) {
     let queue = client.queue("flaky").max_deliveries(3);
     let named = ItemOptions::new().name("a/b");
     queue.put_with("x", named).await.unwrap();
     let first = claim(&queue).await;
     let (second, ()) = tokio::join!(claim(&queue), async {
         await_counts(&queue, [0, 1, 0, 1]).await;
-        expire(etcd, client, &first).await;
+        expire(server, client, &first).await;
     });
     assert_eq!((second.deliveries(), second.name()), (2, Some("a/b")));
     assert!(second.token() > first.token());
@@ -128,7 +151,7 @@ async fn redelivery(etcd: &Etcd, client: &Client) {
     assert_eq!((&dead[0].value[..], dead[0].deliveries), (&b"x"[..], 3));
     assert_eq!(queue.requeue_dead_letters().await.unwrap(), 1);
 
-    let closing = etcd.client();
+    let closing = connect(server);
     let held = claim(&closing.queue("flaky")).await;
     assert_eq!(held.deliveries(), 1);
     closing.close().await;
@@ -235,15 +258,7 @@ async fn each_ready_item_of_the_name_opens(client: &Client) {
 async fn settings_and_limits(client: &Client) {
     let queue = || client.queue("set");
     queue().max_deliveries(2).put("a").await.unwrap();
-    for other in [queue().max_deliveries(3), queue().priority()] {
-        let errors = [other.put("b").await.err(), other.claim(None).await.err()];
-        for error in errors {
-            assert_eq!(error.unwrap().code(), ErrorCode::Conflict);
-        }
-    }
-    let ranked = ItemOptions::new().priority(1);
     for error in [
-        queue().put_with("b", ranked).await.err(),
         queue().put(vec![0; MAX_ITEM_BYTES + 1]).await.err(),
         queue().max_deliveries(0).put("b").await.err(),
         queue().opens_at_size(0).put("b").await.err(),
@@ -257,10 +272,9 @@ async fn settings_and_limits(client: &Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
 async fn a_claim_cancelled_at_any_point_is_no_delivery() {
-    let etcd = Etcd::start().await;
-    let client = etcd.client();
+    let server = Server::start().unwrap();
+    let client = connect(&server);
     let queue = client.queue("cancel/q").max_deliveries(1);
     let brief = Some(Duration::from_millis(50));
     let error = queue.claim(brief).await.unwrap_err();
@@ -288,8 +302,8 @@ async fn a_claim_cancelled_at_any_point_is_no_delivery() {
     }
 }
 
-async fn many_consumers(etcd: &Etcd) {
-    let (clients, total) = ([etcd.client(), etcd.client()], 160);
+async fn many_consumers(server: &Server) {
+    let (clients, total) = ([connect(server), connect(server)], 160);
     let queues = clients.each_ref().map(|client| client.queue("many"));
     let consumers = (0..80).map(|n| {
         let queue = &queues[n % 2];
@@ -326,8 +340,8 @@ async fn losing<T>(proxy: &Proxy, call: impl Future<Output = T>, meanwhile: impl
 }
 
 /// A client behind a proxy, which has put one item into the queue `jobs`.
-async fn behind_proxy(etcd: &Etcd) -> (Proxy, Client, Queue) {
-    let proxy = Proxy::to(&etcd.endpoint()).await.unwrap();
+async fn behind_proxy(server: &Server) -> (Proxy, Client, Queue) {
+    let proxy = Proxy::to(server.address()).await.unwrap();
     let address = proxy.address();
     let client = Client::builder().endpoints([address]).build().unwrap();
     let queue = client.queue("jobs");
@@ -336,11 +350,10 @@ async fn behind_proxy(etcd: &Etcd) -> (Proxy, Client, Queue) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
 async fn a_lost_response_does_not_double_a_put() {
-    let etcd = Etcd::start().await;
-    let (proxy, _proxied, queue) = behind_proxy(&etcd).await;
-    let client = etcd.client();
+    let server = Server::start().unwrap();
+    let (proxy, _proxied, queue) = behind_proxy(&server).await;
+    let client = connect(&server);
     let direct = client.queue("jobs");
     claim(&direct).await.ack().await.unwrap();
 
@@ -350,31 +363,57 @@ async fn a_lost_response_does_not_double_a_put() {
         .unwrap();
     assert_eq!(counts(&direct).await, [0; 4]);
     let keys = client.range(RangeOptions::prefix("")).await.unwrap();
-    assert_eq!(keys.count, 3, "the settings, and a marker for each client");
+    let is_item = |key: &[u8]| key.windows(6).any(|part| part == b"00000-");
+    assert!(!keys.kvs.iter().any(|kv| is_item(&kv.key)));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs etcd: make test-foreign"]
 async fn a_lost_response_does_not_fail_an_ack() {
-    let etcd = Etcd::start().await;
-    let (proxy, _proxied, queue) = behind_proxy(&etcd).await;
-    let client = etcd.client();
+    let server = Server::start().unwrap();
+    let (proxy, _proxied, queue) = behind_proxy(&server).await;
+    let client = connect(&server);
     let direct = client.queue("jobs");
     let first = claim(&queue).await;
 
-    // The claim's lease ends too, and the history is compacted, before the ack is repeated.
-    let owner = client.get(first.key()).await.unwrap().unwrap();
-    let from = WatchOptions::new().start_revision(owner.mod_revision + 1);
+    // The history is compacted before the ack is repeated.
+    let from = WatchOptions::new().start_revision(first.token() + 1);
     let mut watch = client.watch(first.key(), from).await.unwrap();
     let acked = async {
         let batch = watch.next().await.unwrap().unwrap();
         assert_eq!(batch.events[0].kind, EventKind::Delete);
-        let lease = format!("{:x}", owner.lease);
-        etcd.run_etcdctl(&["lease", "revoke", &lease]).await;
         client.compact(batch.revision).await.unwrap();
     };
     Box::pin(losing(&proxy, first.ack(), acked)).await.unwrap();
     assert_eq!(counts(&direct).await, [0; 4]);
-    let keys = client.range(RangeOptions::prefix("")).await.unwrap();
-    assert_eq!(keys.count, 2, "the settings, and the client's marker");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiter_keeps_waiting_on_a_new_connection() {
+    let server = Server::start().unwrap();
+    let (proxy, _proxied, queue) = behind_proxy(&server).await;
+    let direct = connect(&server).queue("jobs");
+    claim(&queue).await.ack().await.unwrap();
+    let mut claiming = Box::pin(claim(&queue));
+    tokio::select! {
+        _ = &mut claiming => panic!("there is no item"),
+        () = await_counts(&direct, [0, 0, 0, 1]) => {}
+    }
+    direct.put("b").await.unwrap();
+    proxy.cut();
+    let second = claiming.await;
+    assert_eq!((second.value(), second.deliveries()), (&b"b"[..], 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_whose_lease_has_ended_is_acknowledged_if_nobody_has_had_its_item() {
+    let server = Server::start().unwrap();
+    let client = connect(&server);
+    let queue = client.queue("jobs").max_deliveries(1);
+    queue.put("a").await.unwrap();
+    let first = claim(&queue).await;
+    expire(&server, &client, &first).await;
+    soon(first.lost()).await;
+    assert_eq!(counts(&queue).await, [0, 0, 1, 0]);
+    first.ack().await.unwrap();
+    assert_eq!(counts(&queue).await, [0; 4]);
 }

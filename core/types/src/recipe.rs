@@ -1,13 +1,16 @@
 //! The names of queues, barriers and scheduled jobs, and where they keep state of their own.
 
-use quorate_types::{Error, ErrorCode};
+use crate::{Error, ErrorCode};
 
 /// The directory, beside a recipe's name, of the keys that etcd's Go recipes must not see.
 const STATE_DIRECTORY: &str = "__quorate";
 const MAX_NAME_BYTES: usize = 1024;
 
 /// Rejects a name whose keys could mix with another's state. `kind` is the recipe's name in the message.
-pub(crate) fn check_name(kind: &str, name: &str) -> Result<(), Error> {
+///
+/// # Errors
+/// `InvalidArgument`.
+pub fn check_name(kind: &str, name: &str) -> Result<(), Error> {
     let last = name.rsplit_once('/').map_or(name, |(_, last)| last);
     let message = if name.is_empty() {
         format!("the {kind} name is empty")
@@ -28,7 +31,8 @@ pub(crate) fn check_name(kind: &str, name: &str) -> Result<(), Error> {
 
 /// The prefix of a checked name's state. It does not start with the name, which Go's recipes read as
 /// a prefix, but is in the name's directory, so that a role's prefix covers both.
-pub(crate) fn state_prefix(kind: &str, name: &str) -> String {
+#[must_use]
+pub fn state_prefix(kind: &str, name: &str) -> String {
     let (directory, last) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
     format!("{directory}{STATE_DIRECTORY}/{kind}/{last}/")
 }
