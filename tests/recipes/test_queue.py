@@ -203,8 +203,10 @@ def test_a_killed_waiter_is_overtaken_before_its_lease_ends(queue, result, worke
     dead = worker("dead", "idle", "--ttl", "600", "--", "cat")
     until("it waits", lambda: result("status", "idle")["waiting"] == 1)
     dead.kill()
+    second = worker("second", "idle", "--count", "1", "--", "cat")
+    until("both wait", lambda: result("status", "idle")["waiting"] == 2)
     queue("put", "idle", "item")
-    assert queue("take", "idle").stdout == "item\n"
+    assert (second.process.wait(TIMEOUT), second.output()) == (0, "item")
     assert result("status", "idle")["waiting"] == 0
 
 

@@ -59,11 +59,11 @@ def test_a_job_outlasts_an_outage_and_a_delay_runs_through_it(servers):
         queue = client.queue("jobs", ttl=2, max_deliveries=1)
 
         def job(claim):
+            queue.stop()
             queue.put("later", delay=3)
             server.kill()
-            seen.append(claim.wait_lost(timeout=3))
+            seen.append(claim.lost.wait(3))
             server.start().wait()
-            queue.stop()
 
         queue.put("first")
         queue.run(job)
@@ -120,7 +120,7 @@ def test_a_job_continues_the_trace_of_its_put(server):
         with continuing(TRACE):
             queue.put_all(["a", quorate.NewItem("b", priority=1)])
         queue.run(lambda claim: (seen.append(current_traceparent()), queue.stop()))
-    command = server.quorate("queue", "run", "traced", "--count=1", "--", "sh", "-c", "echo $TRACEPARENT")
+    command = run(QUORATE, "queue", "run", "traced", "--endpoints", server.client, "--count=1", "--", "sh", "-c", "echo $TRACEPARENT")
     assert [*seen, command.stdout.strip()] == [TRACE, TRACE]
 
 
@@ -143,7 +143,7 @@ def test_a_command_rejects_or_postpones_and_an_operator_lists_retries_and_remove
     rejected, postponed = (queue("put", "exits", code)["id"] for code in ("65", "75"))
     flags = ["--reject-on=65", "--postpone-on=75", "--retry-delay=1h", "--timeout=0"]
     assert (
-        server.quorate("queue", "run", "exits", *flags, "--", "sh", "-c", "exit $(cat)", check=False).returncode == 65
+        run(QUORATE, "queue", "run", "exits", "--endpoints", server.client, *flags, "--", "sh", "-c", "exit $(cat)", check=False).returncode == 65
     )
     found = [queue("items", "exits", "--state", state)[0] for state in ("dead", "delayed")]
     assert [(item["id"], item["deliveries"]) for item in found] == [(rejected, 1), (postponed, 0)]

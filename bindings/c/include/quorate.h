@@ -2401,13 +2401,33 @@ typedef struct quorate_work_item_t {
    */
   uint32_t deliveries;
   /**
-   * The item's priority; 0 in a FIFO queue.
+   * The item's priority; lower numbers come first.
    */
   uint16_t priority;
   /**
    * Why its last delivery has failed, if its consumer has said so or died; otherwise NULL.
    */
   const char *last_error;
+  /**
+   * The item's id.
+   */
+  const char *id;
+  /**
+   * The W3C header of the trace in which it was put, or NULL.
+   */
+  const char *traceparent;
+  /**
+   * The time since its put, or QUORATE_UNSET if that is unknown.
+   */
+  int64_t age_ms;
+  /**
+   * The time until its delay ends, or QUORATE_UNSET.
+   */
+  int64_t due_in_ms;
+  /**
+   * In a list of claimed items: the host and process id of its consumer; otherwise NULL.
+   */
+  const char *holder;
 } quorate_work_item_t;
 
 /**
@@ -2485,8 +2505,8 @@ typedef struct quorate_watch_options_t {
 
 /**
  * A work queue's settings. All but `ttl_ms`, `max_hold_ms` and `check` are stored with the queue: a
- * handle that leaves one unset follows the stored value, and one with another value gets
- * QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
+ * handle that leaves one unset follows the stored value, another `max_deliveries` replaces it, and
+ * other conditions get QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
  * Initialise it with quorate_work_queue_options_init().
  */
 typedef struct quorate_work_queue_options_t {
@@ -2516,7 +2536,7 @@ typedef struct quorate_work_queue_options_t {
    */
   int32_t opens_on_release;
   /**
-   * Makes it a priority queue, if nonzero. A new queue is FIFO otherwise.
+   * Has no effect, since every queue takes priorities.
    */
   int32_t priority;
   /**
@@ -2547,14 +2567,64 @@ typedef struct quorate_work_item_options_t {
    */
   const char *idempotency_key;
   /**
-   * In a priority queue: 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
+   * 0 to 65535, lower numbers first. Default: QUORATE_UNSET, which counts as 0.
    */
   int64_t priority;
   /**
    * The item is delivered only after this time. Default: 0.
    */
   int64_t delay_ms;
+  /**
+   * The W3C header of the trace that the item's job continues. Default: NULL.
+   */
+  const char *traceparent;
 } quorate_work_item_options_t;
+
+/**
+ * Ids of items, or names of queues. More fields may follow in a newer library.
+ */
+typedef struct quorate_text_list_t {
+  /**
+   * The texts. NULL follows.
+   */
+  const char *const *texts;
+  /**
+   * The number of texts.
+   */
+  size_t text_count;
+} quorate_text_list_t;
+
+/**
+ * An item for quorate_work_queue_put_all().
+ */
+typedef struct quorate_new_work_item_t {
+  /**
+   * The value.
+   */
+  const void *value;
+  /**
+   * The value's size.
+   */
+  size_t value_size;
+  /**
+   * May be NULL.
+   */
+  const struct quorate_work_item_options_t *options;
+} quorate_new_work_item_t;
+
+/**
+ * Items of a work queue, in their order. More fields may follow in a newer library.
+ */
+typedef struct quorate_work_item_list_t {
+  /**
+   * The items. NULL follows.
+   */
+  const struct quorate_work_item_t *const *items;
+  /**
+   * The number of items.
+   */
+  size_t item_count;
+} quorate_work_item_list_t;
 
 /**
  * The counts of a work queue. More fields may follow in a newer library.
@@ -2584,21 +2654,11 @@ typedef struct quorate_work_queue_status_t {
    * Items that wait for the end of a delay.
    */
   uint64_t delayed;
+  /**
+   * Whether it is paused.
+   */
+  bool paused;
 } quorate_work_queue_status_t;
-
-/**
- * Items of a work queue, in their order. More fields may follow in a newer library.
- */
-typedef struct quorate_work_item_list_t {
-  /**
-   * The items. NULL follows.
-   */
-  const struct quorate_work_item_t *const *items;
-  /**
-   * The number of items.
-   */
-  size_t item_count;
-} quorate_work_item_list_t;
 
 #ifdef __cplusplus
 extern "C" {
@@ -5081,7 +5141,7 @@ void quorate_work_item_options_init(struct quorate_work_item_options_t *options,
  * Adds an item of at most 1 MiB. The library's own retries never add it twice. After
  * QUORATE_UNAVAILABLE, QUORATE_TIMEOUT or QUORATE_CANCELLED it may have been added: repeat the call
  * only with an idempotency key. `added` becomes `false` if that key was used before. `options` and
- * `added` may be NULL.
+ * `added` may be NULL. quorate_work_queue_put_all() also returns ids.
  *
  * Errors: QUORATE_CONFLICT if the queue has other settings; otherwise as quorate_put().
  */
@@ -5141,6 +5201,121 @@ quorate_code_t quorate_claim_release(struct quorate_lock_t *claim,
                                      int64_t timeout_ms,
                                      struct quorate_cancel_t *cancel,
                                      struct quorate_error_t **error);
+
+/**
+ * Sets a claim's item aside as a dead letter now, because no retry can help. `last_error` may be NULL.
+ * The handle still has to be freed.
+ *
+ * Errors: as quorate_claim_release().
+ */
+quorate_code_t quorate_claim_reject(struct quorate_lock_t *claim,
+                                    const char *last_error,
+                                    int64_t timeout_ms,
+                                    struct quorate_cancel_t *cancel,
+                                    struct quorate_error_t **error);
+
+/**
+ * Returns a claim's item after `delay_ms`. This delivery does not count. The handle still has to be freed.
+ *
+ * Errors: as quorate_claim_release().
+ */
+quorate_code_t quorate_claim_postpone(struct quorate_lock_t *claim,
+                                      int64_t delay_ms,
+                                      int64_t timeout_ms,
+                                      struct quorate_cancel_t *cancel,
+                                      struct quorate_error_t **error);
+
+/**
+ * Frees a list of texts and sets the program's pointer to NULL. Does nothing with NULL.
+ */
+void quorate_text_list_free(struct quorate_text_list_t **texts);
+
+/**
+ * Adds items in order, in few requests. `ids` gets the id of each, or an empty text where its idempotency
+ * key was used before. Free them with quorate_text_list_free().
+ *
+ * Errors: as quorate_work_queue_put(). The message says how many items were added before.
+ */
+quorate_code_t quorate_work_queue_put_all(const struct quorate_work_queue_t *queue,
+                                          const struct quorate_new_work_item_t *items,
+                                          size_t item_count,
+                                          int64_t timeout_ms,
+                                          struct quorate_cancel_t *cancel,
+                                          struct quorate_text_list_t **ids,
+                                          struct quorate_error_t **error);
+
+/**
+ * Reads the names of the work queues that have this prefix, which may be NULL, and which the user may read.
+ * Free them with quorate_text_list_free().
+ *
+ * Errors: as quorate_get().
+ */
+quorate_code_t quorate_work_queues(const struct quorate_client_t *client,
+                                   const char *prefix,
+                                   int64_t timeout_ms,
+                                   struct quorate_cancel_t *cancel,
+                                   struct quorate_text_list_t **names,
+                                   struct quorate_error_t **error);
+
+/**
+ * Reads the first `limit` items (1 to 1000) in a state: "ready", "claimed", "delayed" or "dead". Free them
+ * with quorate_work_item_list_free().
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_items(const struct quorate_work_queue_t *queue,
+                                        const char *state,
+                                        size_t limit,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        struct quorate_work_item_list_t **items,
+                                        struct quorate_error_t **error);
+
+/**
+ * Makes a delayed item or a dead letter ready now. `found`, which may be NULL, says
+ * whether the queue had the item.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_retry(const struct quorate_work_queue_t *queue,
+                                        const char *id,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        bool *found,
+                                        struct quorate_error_t **error);
+
+/**
+ * Deletes an item in any state. `found`, which may be NULL, says
+ * whether the queue had the item.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_remove(const struct quorate_work_queue_t *queue,
+                                         const char *id,
+                                         int64_t timeout_ms,
+                                         struct quorate_cancel_t *cancel,
+                                         bool *found,
+                                         struct quorate_error_t **error);
+
+/**
+ * Delivers no item until quorate_work_queue_resume(). Puts and running jobs go on.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_pause(const struct quorate_work_queue_t *queue,
+                                        int64_t timeout_ms,
+                                        struct quorate_cancel_t *cancel,
+                                        struct quorate_error_t **error);
+
+/**
+ * Ends a pause.
+ *
+ * Errors: as quorate_work_queue_put().
+ */
+quorate_code_t quorate_work_queue_resume(const struct quorate_work_queue_t *queue,
+                                         int64_t timeout_ms,
+                                         struct quorate_cancel_t *cancel,
+                                         struct quorate_error_t **error);
 
 /**
  * Opens a conditional queue, whatever its conditions. To release a claim, use quorate_claim_release().
@@ -5211,7 +5386,7 @@ quorate_code_t quorate_work_queue_purge(const struct quorate_work_queue_t *queue
                                         struct quorate_error_t **error);
 
 /**
- * Allows new settings. Items stay, a priority queue remains one, and a closed queue stays closed.
+ * Allows new settings. Items stay, and a closed queue stays closed.
  *
  * Errors: as quorate_put().
  */

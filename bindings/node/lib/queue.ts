@@ -7,7 +7,7 @@ import { Finishable } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, type Limited, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
-import { callable, count, type Duration, known } from './options.js';
+import { callable, count, type Duration, known, milliseconds } from './options.js';
 import { runTurns, type Stoppable } from './runner.js';
 import type { Bytes } from './txn.js';
 
@@ -51,8 +51,8 @@ const ITEM_OPTIONS = ['priority', 'name', 'idempotencyKey', 'delayMs'] as const;
 
 function describe(item: Bytes | NewItem): native.ItemDescription {
   if (typeof item !== 'object' || item === null || !('value' in item)) return { value: item };
-  const { priority, ...rest } = known(item, [...ITEM_OPTIONS, 'value']) as NewItem;
-  return { ...rest, priority: priority === undefined ? undefined : count('priority', priority) };
+  const { priority, ...rest } = known(item, [...ITEM_OPTIONS, 'value']);
+  return { ...rest, value: item.value, priority: priority === undefined ? undefined : count('priority', priority) };
 }
 
 /** The options of a queue's `items`. */
@@ -283,7 +283,8 @@ export class Claim extends Finishable {
   /** Returns the item after so many milliseconds. This delivery does not count. */
   async postpone(delayMs: Duration, options?: Waiting): Promise<void> {
     const { signal } = known(options, ['signal']);
-    call(() => this.#guard.setDelay(delayMs));
+    const delay = milliseconds('delayMs', delayMs);
+    call(() => this.#guard.setDelay(delay));
     this.#guard.setPostponed();
     await this.release({ signal });
   }

@@ -179,6 +179,8 @@ export declare class Core {
   policyKnown(service: string, cancel?: Cancel | undefined | null): Promise<undefined>
   /** A work queue. */
   queue(name: string, settings: QueueSettings): Queue
+  /** The names of the queues with this prefix. */
+  queues(prefix: string, cancel?: Cancel | undefined | null): Promise<Array<string>>
   /** A job and its times. */
   schedule(name: string, when: string, settings: ScheduleSettings): Schedule
   /** For the sandbox: lets a replica run a time now, by default the next one, and waits for the end. */
@@ -247,6 +249,10 @@ export declare class Guard {
   setError(error: string): void
   /** Sets how long a claim's item waits after its release. */
   setDelay(delayMs: number): void
+  /** A claim's release sets its item aside. */
+  setRejected(): void
+  /** A claim's release does not count the delivery. */
+  setPostponed(): void
   /** Changes what others see of the leader. */
   proclaim(value: string | Uint8Array, cancel?: Cancel | undefined | null): Promise<undefined>
   /** Registers an instance for as long as this leadership lasts. */
@@ -323,8 +329,8 @@ export declare class Picker {
 
 /** A work queue. */
 export declare class Queue {
-  /** Adds an item; gives `false` if its idempotency key was used before. */
-  put(value: string | Uint8Array, item: ItemDescription, cancel?: Cancel | undefined | null): Promise<boolean>
+  /** Adds items; gives their ids, or `null` where an idempotency key was used before. */
+  putAll(items: Array<ItemDescription>, traceparent: string, cancel?: Cancel | undefined | null): Promise<Array<string | undefined | null>>
   /** Waits for the next item and claims it. */
   claim(timeoutMs?: number | undefined | null, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Turn>
   /** The loop of one call of `run`. */
@@ -333,9 +339,17 @@ export declare class Queue {
   release(cancel?: Cancel | undefined | null): Promise<undefined>
   /** Counts the items and the waiting consumers. */
   status(cancel?: Cancel | undefined | null): Promise<QueueStatus>
-  /** The items that were set aside. */
-  deadLetters(limit: number, cancel?: Cancel | undefined | null): Promise<Array<QueueItem>>
-  /** Returns those items to the queue; gives how many. */
+  /** The first items in a state. */
+  items(state: string, limit: number, cancel?: Cancel | undefined | null): Promise<Array<QueueItem>>
+  /** Makes an item ready now; gives whether the queue has it. */
+  retry(id: string, cancel?: Cancel | undefined | null): Promise<boolean>
+  /** Deletes an item; gives whether the queue had it. */
+  remove(id: string, cancel?: Cancel | undefined | null): Promise<boolean>
+  /** Stops the deliveries. */
+  pause(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Ends a pause. */
+  resume(cancel?: Cancel | undefined | null): Promise<undefined>
+  /** Returns the dead letters to the queue; gives how many. */
   requeueDeadLetters(cancel?: Cancel | undefined | null): Promise<number>
   /** Deletes every item that is not claimed; gives how many. */
   purge(cancel?: Cancel | undefined | null): Promise<number>
@@ -702,8 +716,10 @@ export interface InstanceDescription {
 /** Whether a request with this HTTP method may run twice. */
 export declare function isIdempotent(method: string): boolean
 
-/** The options of a put. */
+/** An item to put. */
 export interface ItemDescription {
+  /** The item's value. */
+  value: string | Uint8Array
   /** Lower numbers are claimed first. */
   priority?: number
   /** The item's name. */
@@ -895,22 +911,30 @@ export interface PutResult {
 
 /** An item of a work queue. */
 export interface QueueItem {
+  /** Unique in its queue. */
+  id: string
   /** The item's value. */
   value: Buffer
   /** The name that it was put with. */
   name: string | null
-  /** The item's priority; 0 in a FIFO queue. */
+  /** The item's priority; lower numbers come first. */
   priority: number
   /** How many times it has been claimed. */
   deliveries: number
   /** Why its last delivery has failed, if its consumer has said so or died. */
   lastError: string | null
+  /** The W3C header of the trace in which it was put. */
+  traceparent: string | null
+  /** The time since its put, if that is known. */
+  ageMs: number | null
+  /** The time until its delay ends. */
+  dueInMs: number | null
+  /** In a list of claimed items: the host and process id of its consumer. */
+  holder: string | null
 }
 
 /** The settings of a queue; one that is left out follows the stored one. */
 export interface QueueSettings {
-  /** Whether it is a priority queue. */
-  priority?: boolean
   /** The time to live of this handle's claims. */
   ttlMs?: number
   /** An item is set aside after so many deliveries. */
@@ -937,6 +961,8 @@ export interface QueueStatus {
   waiting: number
   /** False until a conditional queue has opened. */
   open: boolean
+  /** Whether it is paused. */
+  paused: boolean
 }
 
 /** Which keys to read, and how. */

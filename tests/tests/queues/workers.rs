@@ -82,8 +82,7 @@ async fn a_delay_outlasts_its_producer_and_holds_up_no_other_item() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_outlasts_errors_and_an_outage_and_finishes_its_items_at_a_stop() {
     let mut server = Server::start().unwrap();
-    let queue = server
-        .client()
+    let queue = connect(&server)
         .queue("jobs")
         .concurrency(3)
         .retry_delay(SHORT);

@@ -145,7 +145,7 @@ impl Model {
     }
 
     fn round(&mut self, rng: &mut fastrand::Rng) {
-        if self.leases.len() < 3 {
+        while self.leases.len() < 3 {
             let lease = self.next() as i64;
             self.leases.push(lease);
             self.store.leases.insert(lease);
