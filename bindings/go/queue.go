@@ -282,7 +282,7 @@ type QueueStatus struct {
 	Waiting int64 // Consumers that wait for an item.
 	Open    bool  // Whether the queue hands out items.
 	Delayed int64 // Items that wait for the end of a delay.
-	Paused bool // Whether it is paused.
+	Paused  bool  // Whether it is paused.
 }
 
 // Status reads the queue's counts.

@@ -170,7 +170,7 @@ RECIPES: Names = {
     **members("{}_item", "WorkQueue.{}", "Queue.{}", "retry remove"),
     "list_queues": ("QuorateClient.queues", "Client.Queues"),
     "list_queues.prefix": ("QuorateClient.queues(prefix)", "Client.Queues"),
-    "queue_items": ("WorkQueue.items", "Queue.Items"),
+    "queue_items": ("WorkQueue.items", "Queue.Items Item.Age Item.DueIn Item.Holder"),
     "queue_items.state": ("WorkQueue.items(state)", "Queue.Items"),
     "queue_items.limit": ("WorkQueue.items(limit)", "Queue.Items"),
     "queue_status": ("WorkQueue.status", "Queue.Status"),

@@ -120,7 +120,19 @@ def test_a_job_continues_the_trace_of_its_put(server):
         with continuing(TRACE):
             queue.put_all(["a", quorate.NewItem("b", priority=1)])
         queue.run(lambda claim: (seen.append(current_traceparent()), queue.stop()))
-    command = run(QUORATE, "queue", "run", "traced", "--endpoints", server.client, "--count=1", "--", "sh", "-c", "echo $TRACEPARENT")
+    command = run(
+        QUORATE,
+        "queue",
+        "run",
+        "traced",
+        "--endpoints",
+        server.client,
+        "--count=1",
+        "--",
+        "sh",
+        "-c",
+        "echo $TRACEPARENT",
+    )
     assert [*seen, command.stdout.strip()] == [TRACE, TRACE]
 
 
@@ -143,7 +155,21 @@ def test_a_command_rejects_or_postpones_and_an_operator_lists_retries_and_remove
     rejected, postponed = (queue("put", "exits", code)["id"] for code in ("65", "75"))
     flags = ["--reject-on=65", "--postpone-on=75", "--retry-delay=1h", "--timeout=0"]
     assert (
-        run(QUORATE, "queue", "run", "exits", "--endpoints", server.client, *flags, "--", "sh", "-c", "exit $(cat)", check=False).returncode == 65
+        run(
+            QUORATE,
+            "queue",
+            "run",
+            "exits",
+            "--endpoints",
+            server.client,
+            *flags,
+            "--",
+            "sh",
+            "-c",
+            "exit $(cat)",
+            check=False,
+        ).returncode
+        == 65
     )
     found = [queue("items", "exits", "--state", state)[0] for state in ("dead", "delayed")]
     assert [(item["id"], item["deliveries"]) for item in found] == [(rejected, 1), (postponed, 0)]

@@ -50,7 +50,8 @@ static void enqueue(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_put_all(of->work_queue, &item, 1, QUORATE_NO_LIMIT, command->cancel, &ids, &error);
+    quorate_code_t code = quorate_work_queue_put_all(of->work_queue, &item, 1, QUORATE_NO_LIMIT,
+                                                     command->cancel, &ids, &error);
     if (succeeded(command, code, &error)) {
       put_bool(command, "added", *ids->texts[0] != 0);
       put_text(command, "id", ids->texts[0]);
@@ -66,12 +67,14 @@ static void enqueue_all(struct command *command) {
   quorate_new_work_item_t items[MOST];
   int count = (int)get_number(command, 0, 0, MOST, "count");
   for (int i = 0; i < count; i++)
-    items[i] = (quorate_new_work_item_t){values[i], (size_t)sprintf(values[i], "%d", i % MOST), NULL};
+    items[i] =
+        (quorate_new_work_item_t){values[i], (size_t)sprintf(values[i], "%d", i % MOST), NULL};
   quorate_text_list_t *ids = NULL;
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_put_all(of->work_queue, items, (size_t)count, QUORATE_NO_LIMIT, command->cancel, &ids, &error);
+    quorate_code_t code = quorate_work_queue_put_all(
+        of->work_queue, items, (size_t)count, QUORATE_NO_LIMIT, command->cancel, &ids, &error);
     if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)ids->text_count);
     quorate_text_list_free(&ids);
   }
@@ -84,7 +87,8 @@ static void list_queues(struct command *command) {
   struct thing *of = client_of(command);
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queues(of->client, prefix, QUORATE_NO_LIMIT, command->cancel, &names, &error);
+    quorate_code_t code =
+        quorate_work_queues(of->client, prefix, QUORATE_NO_LIMIT, command->cancel, &names, &error);
     if (succeeded(command, code, &error)) put_number(command, "count", (int64_t)names->text_count);
     quorate_text_list_free(&names);
   }
@@ -96,7 +100,8 @@ static void reject_claim(struct command *command) {
   struct thing *of = named(command, "holding");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_claim_reject(of->lock, last_error, QUORATE_NO_LIMIT, command->cancel, &error);
+    quorate_code_t code =
+        quorate_claim_reject(of->lock, last_error, QUORATE_NO_LIMIT, command->cancel, &error);
     succeeded(command, code, &error);
   }
   let_go(of);
@@ -107,7 +112,8 @@ static void postpone_claim(struct command *command) {
   struct thing *of = named(command, "holding");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_claim_postpone(of->lock, delay, QUORATE_NO_LIMIT, command->cancel, &error);
+    quorate_code_t code =
+        quorate_claim_postpone(of->lock, delay, QUORATE_NO_LIMIT, command->cancel, &error);
     succeeded(command, code, &error);
   }
   let_go(of);
@@ -119,7 +125,8 @@ static void queue_items(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_items(of->work_queue, state, 100, QUORATE_NO_LIMIT, command->cancel, &list, &error);
+    quorate_code_t code = quorate_work_queue_items(of->work_queue, state, 100, QUORATE_NO_LIMIT,
+                                                   command->cancel, &list, &error);
     if (succeeded(command, code, &error)) put_number(command, "items", (int64_t)list->item_count);
     if (list != NULL && list->item_count > 0) {
       put_text(command, "id", list->items[0]->id);
@@ -137,7 +144,8 @@ static void retry_item(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_retry(of->work_queue, id, QUORATE_NO_LIMIT, command->cancel, &found, &error);
+    quorate_code_t code = quorate_work_queue_retry(of->work_queue, id, QUORATE_NO_LIMIT,
+                                                   command->cancel, &found, &error);
     if (succeeded(command, code, &error)) put_bool(command, "found", found);
   }
   let_go(of);
@@ -149,7 +157,8 @@ static void remove_item(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_remove(of->work_queue, id, QUORATE_NO_LIMIT, command->cancel, &found, &error);
+    quorate_code_t code = quorate_work_queue_remove(of->work_queue, id, QUORATE_NO_LIMIT,
+                                                    command->cancel, &found, &error);
     if (succeeded(command, code, &error)) put_bool(command, "found", found);
   }
   let_go(of);
@@ -159,7 +168,8 @@ static void pause_queue(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_pause(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    quorate_code_t code =
+        quorate_work_queue_pause(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
     succeeded(command, code, &error);
   }
   let_go(of);
@@ -169,7 +179,8 @@ static void resume_queue(struct command *command) {
   struct thing *of = named(command, "queue");
   if (of != NULL && ready(command)) {
     quorate_error_t *error = NULL;
-    quorate_code_t code = quorate_work_queue_resume(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
+    quorate_code_t code =
+        quorate_work_queue_resume(of->work_queue, QUORATE_NO_LIMIT, command->cancel, &error);
     succeeded(command, code, &error);
   }
   let_go(of);

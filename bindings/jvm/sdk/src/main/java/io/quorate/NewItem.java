@@ -15,6 +15,11 @@ public record NewItem(Bytes value, ItemOptions options) {
   }
 
   RawNewItem raw() {
-    return new RawNewItem(Bytes.array(value, "value"), options.priority, options.name, options.idempotencyKey, Native.nanosOrNull(options.delay));
+    return new RawNewItem(
+        Bytes.array(value, "value"),
+        options.priority,
+        options.name,
+        options.idempotencyKey,
+        Native.nanosOrNull(options.delay));
   }
 }

@@ -19,13 +19,27 @@ import java.util.Optional;
  * @param holder in a list of claimed items, the host and process id of its consumer
  */
 public record QueueItem(
-    Bytes value, Optional<String> name, int priority, long deliveries, Optional<String> lastError, String id, Optional<String> traceparent, Optional<Duration> age, Optional<Duration> dueIn, Optional<String> holder) {
+    Bytes value,
+    Optional<String> name,
+    int priority,
+    long deliveries,
+    Optional<String> lastError,
+    String id,
+    Optional<String> traceparent,
+    Optional<Duration> age,
+    Optional<Duration> dueIn,
+    Optional<String> holder) {
   static QueueItem from(RawItem raw) {
     return new QueueItem(
         new Bytes(raw.getValue()),
         Optional.ofNullable(raw.getName()),
         raw.getPriority(),
         raw.getDeliveries(),
-        Optional.ofNullable(raw.getLastError()), raw.getId(), Optional.ofNullable(raw.getTraceparent()), Optional.ofNullable(raw.getAgeMs()).map(Duration::ofMillis), Optional.ofNullable(raw.getDueInMs()).map(Duration::ofMillis), Optional.ofNullable(raw.getHolder()));
+        Optional.ofNullable(raw.getLastError()),
+        raw.getId(),
+        Optional.ofNullable(raw.getTraceparent()),
+        Optional.ofNullable(raw.getAgeMs()).map(Duration::ofMillis),
+        Optional.ofNullable(raw.getDueInMs()).map(Duration::ofMillis),
+        Optional.ofNullable(raw.getHolder()));
   }
 }

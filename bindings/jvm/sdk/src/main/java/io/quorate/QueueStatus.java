@@ -23,6 +23,7 @@ public record QueueStatus(
         status.getDead(),
         status.getWaiting(),
         status.getOpened(),
-        status.getDelayed(), status.getPaused());
+        status.getDelayed(),
+        status.getPaused());
   }
 }

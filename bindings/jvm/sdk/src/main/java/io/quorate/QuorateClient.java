@@ -340,7 +340,8 @@ public final class QuorateClient implements AutoCloseable {
   }
 
   Pending<List<String>> queuesOp(String prefix) {
-    return Pending.of(() -> raw.queues(prefix), names -> List.copyOf(((Value.Texts) names).getTexts()));
+    return Pending.of(
+        () -> raw.queues(prefix), names -> List.copyOf(((Value.Texts) names).getTexts()));
   }
 
   /** Names a barrier. */

@@ -81,8 +81,8 @@ public final class WorkQueue {
   }
 
   /**
-   * Adds an item, and returns its id. Returns none, and adds nothing, if its idempotency key was used
-   * recently.
+   * Adds an item, and returns its id. Returns none, and adds nothing, if its idempotency key was
+   * used recently.
    */
   public Optional<String> put(String value, ItemOptions options) {
     return putOp(() -> Bytes.of(value, "value"), options).await();
@@ -126,7 +126,11 @@ public final class WorkQueue {
     String trace = active.isEmpty() ? CallContext.current().traceparent().orElse("") : active;
     return Pending.of(
         () -> raw.putAll(items.get().stream().map(NewItem::raw).toList(), trace),
-        ids -> ((Value.Texts) ids).getTexts().stream().map(id -> Optional.of(id).filter(text -> !text.isEmpty())).toList());
+        ids ->
+            ((Value.Texts) ids)
+                .getTexts().stream()
+                    .map(id -> Optional.of(id).filter(text -> !text.isEmpty()))
+                    .toList());
   }
 
   /**
@@ -153,22 +157,26 @@ public final class WorkQueue {
   /** Like {@link #runWorker(Job)}, with options. */
   public void runWorker(WorkerOptions options, Job job) {
     Objects.requireNonNull(job, "job");
-    loop(options).run(claim -> {
-      try (var scope = claim.context().attach()) {
-        job.run(claim);
-      }
-    });
+    loop(options)
+        .run(
+            claim -> {
+              try (var scope = claim.context().attach()) {
+                job.run(claim);
+              }
+            });
   }
 
   /** The asynchronous form of {@link #runWorker(WorkerOptions, Job)}. */
   public CompletableFuture<Void> runWorkerAsync(
       WorkerOptions options, Function<Claim, ? extends CompletionStage<?>> job) {
     Objects.requireNonNull(job, "job");
-    return loop(options).future(claim -> {
-      try (var scope = claim.context().attach()) {
-        return job.apply(claim);
-      }
-    });
+    return loop(options)
+        .future(
+            claim -> {
+              try (var scope = claim.context().attach()) {
+                return job.apply(claim);
+              }
+            });
   }
 
   JobLoop<Claim> loop(WorkerOptions options) {
@@ -372,9 +380,7 @@ public final class WorkQueue {
     return Pending.count(raw::purge);
   }
 
-  /**
-   * Allows new settings. Items stay, and a closed queue stays closed.
-   */
+  /** Allows new settings. Items stay, and a closed queue stays closed. */
   public void reset() {
     resetOp().await();
   }

@@ -59,7 +59,10 @@ public suspend fun Election.awaitRunAsLeader(
 public suspend fun WorkQueue.awaitRunWorker(
     options: WorkerOptions = WorkerOptions(),
     job: suspend (Claim) -> Unit,
-): Unit = runJobs(loop(options)) { claim -> withContext(claim.context().asContextElement()) { job(claim) } }
+): Unit =
+    runJobs(loop(options)) { claim ->
+      withContext(claim.context().asContextElement()) { job(claim) }
+    }
 
 /**
  * The suspending form of [Schedule.run]. Losing a run cancels its [job]. Cancelling this cancels

@@ -41,10 +41,12 @@ public suspend fun WorkQueue.awaitPurge(): Long = purgeOp().suspending()
 public suspend fun WorkQueue.awaitReset(): Unit = resetOp().completing()
 
 /** The suspending form of [WorkQueue.putAll]. */
-public suspend fun WorkQueue.awaitPutAll(items: List<NewItem>): List<String?> = putAllOp(items).suspending().map { it.getOrNull() }
+public suspend fun WorkQueue.awaitPutAll(items: List<NewItem>): List<String?> =
+    putAllOp(items).suspending().map { it.getOrNull() }
 
 /** The suspending form of [WorkQueue.items]. */
-public suspend fun WorkQueue.awaitItems(state: ItemState, limit: Int): List<QueueItem> = itemsOp(state, limit).suspending()
+public suspend fun WorkQueue.awaitItems(state: ItemState, limit: Int): List<QueueItem> =
+    itemsOp(state, limit).suspending()
 
 /** The suspending form of [WorkQueue.retry]. */
 public suspend fun WorkQueue.awaitRetry(id: String): Boolean = retryOp(id).suspending()
@@ -59,7 +61,8 @@ public suspend fun WorkQueue.awaitPause(): Unit = pauseOp().completing()
 public suspend fun WorkQueue.awaitResume(): Unit = resumeOp().completing()
 
 /** The suspending form of [QuorateClient.queues]. */
-public suspend fun QuorateClient.awaitQueues(prefix: String): List<String> = queuesOp(prefix).suspending()
+public suspend fun QuorateClient.awaitQueues(prefix: String): List<String> =
+    queuesOp(prefix).suspending()
 
 /** The suspending form of [Claim.reject]. It also runs in a cancelled coroutine. */
 public suspend fun Claim.awaitReject(error: String): Unit = rejectOp(error).releasing()
