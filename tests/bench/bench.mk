@@ -74,10 +74,12 @@ $(BULLMQ)/installed:
 	$(NPM_INSTALL) --prefix $(@D) bullmq@6.9.0 ioredis@5
 	touch $@
 
-bench-queues: $(if $(filter file,$(origin QUORATE)),server) python node $(BULLMQ)/installed
+# QUEUES has more arguments for the runner, such as --only bullmq memory.
+bench-queues: $(if $(filter file,$(origin QUORATE)),server) python node c $(BULLMQ)/installed
 	$(call need,redis-server --version,install Redis)
+	$(CC_QUORATE) -o $(C_PREFIX)/bin/queue-worker tests/bench/queues/worker.c -lquorate
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness NODE_PATH=$(BULLMQ)/node_modules \
-		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/queues/run.py
+		C_WORKER=$(C_PREFIX)/bin/queue-worker TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/queues/run.py $(QUEUES)
 
 # PARTITIONS has more arguments for the runner, such as --only join --rounds 1. PROFILE=dev measures the debug build.
 bench-partitions: $(if $(filter file,$(origin QUORATE)),server) python

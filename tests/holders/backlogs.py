@@ -1,7 +1,7 @@
-"""Scenarios in which workers drain a backlog at a limit, while their server is restarted, restored or replaced by its standby.
+"""Scenarios in which workers drain a backlog at a limit, while their server is restarted, restored or replaced.
 
-The lines: `put VALUE DELAY`, then `accepted VALUE` or `refused VALUE CODE`; `begin VALUE`, `done VALUE`, and `acked VALUE`
-once the server has confirmed that; `left COUNT`, the items in the queue at the end.
+The lines: `put VALUE DELAY`, then `accepted VALUE` or `refused VALUE CODE`; `begin VALUE`, `done VALUE`, and
+`acked VALUE` once the server has confirmed that; `left COUNT`, the items in the queue at the end.
 """
 
 import collections

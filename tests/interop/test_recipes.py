@@ -13,6 +13,8 @@ from servers import ETCD_DIR, TIMEOUT, run, until
 GO = ETCD_DIR / "go-recipes"
 #: How long a Go program must stay silent to count as blocked. A slow machine can only make such a check pass.
 QUIET = 0.3
+#: The SDK's queues need Quorate as their server.
+on_quorate = pytest.mark.parametrize("server", ["serve"], indirect=True)
 
 
 class Go:
@@ -107,6 +109,7 @@ def is_free(lock):
         return False
 
 
+@on_quorate
 def test_producers_of_both_kinds_keep_one_order(client, go, name):
     jobs = client.queue(name)
     go("enqueue", name, "1")
@@ -117,8 +120,9 @@ def test_producers_of_both_kinds_keep_one_order(client, go, name):
     assert keys(client, name) == []
 
 
+@on_quorate
 def test_producers_of_both_kinds_keep_one_order_of_priorities(client, go, name):
-    jobs = client.queue(name, priority=True)
+    jobs = client.queue(name)
     go("enqueue-priority", name, 65535, "6")
     jobs.put("2", priority=7, name="named/item")
     go("enqueue-priority", name, 7, "3")
@@ -129,8 +133,9 @@ def test_producers_of_both_kinds_keep_one_order_of_priorities(client, go, name):
 
 
 @pytest.mark.parametrize("priority", [False, True])
+@on_quorate
 def test_a_waiting_consumer_is_woken_by_a_go_producer(client, go, pool, name, priority):
-    jobs = client.queue(name, priority=priority)
+    jobs = client.queue(name)
     claimed = pool.submit(jobs.claim)
     until("the consumer waits", lambda: jobs.status().waiting)
     go(*(["enqueue-priority", name, 1] if priority else ["enqueue", name]), "from go")
@@ -138,6 +143,7 @@ def test_a_waiting_consumer_is_woken_by_a_go_producer(client, go, pool, name, pr
         assert claim.value == b"from go"
 
 
+@on_quorate
 def test_consumers_of_both_kinds_never_share_an_item(client, go, pool, name):
     jobs = client.queue(name)
     go("enqueue", name, *range(200))
@@ -151,6 +157,7 @@ def test_consumers_of_both_kinds_never_share_an_item(client, go, pool, name):
     assert sorted(int(value) for part in parts for value in part.result(TIMEOUT)) == list(range(200))
 
 
+@on_quorate
 def test_go_consumers_see_no_item_of_the_sdk(client, start_go, name):
     jobs = client.queue(name)
     jobs.put("item")
@@ -162,6 +169,7 @@ def test_go_consumers_see_no_item_of_the_sdk(client, start_go, name):
     assert drain(jobs) == ["item"]
 
 
+@on_quorate
 def test_go_consumers_ignore_conditions(client, go, name):
     jobs = client.queue(name, opens_on_release=True)
     go("enqueue", name, "early")
@@ -169,6 +177,7 @@ def test_go_consumers_ignore_conditions(client, go, name):
     assert go("dequeue", name, 1) == ["early"]
 
 
+@on_quorate
 def test_go_items_count_towards_an_opening_size(client, go, name):
     jobs = client.queue(name, opens_at_size=2)
     jobs.put("1")
@@ -177,6 +186,7 @@ def test_go_items_count_towards_an_opening_size(client, go, name):
 
 
 @pytest.mark.parametrize("suffix", ["2", "/urgent"])
+@on_quorate
 def test_only_go_consumers_take_the_items_of_a_longer_name(client, go, name, suffix):
     go("enqueue", name + suffix, "other")
     with pytest.raises(quorate.QuorateTimeoutError):

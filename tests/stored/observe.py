@@ -18,7 +18,7 @@ import quorate
 from servers import ETCDCTL, QUORATE, TIMEOUT, temporary_servers, until
 
 #: Stored data of any cluster version comes up at this one.
-LOWEST_VERSION = 8
+NEWEST_VERSION = 9
 
 
 @contextlib.contextmanager
@@ -98,7 +98,7 @@ def assert_takes_writes(address, *options):
     run(QUORATE, "config", "publish", "-", "--name", "written.env", *options, stdin="WHEN=afterwards\n")
 
 
-def await_recorded_version(data, version=LOWEST_VERSION):
+def await_recorded_version(data, version=NEWEST_VERSION):
     """The stamp in a directory follows the cluster's record, and keeps older releases from opening it."""
     file = Path(data) / "IDENTITY"
     until("the version is recorded", lambda: json.loads(file.read_text()).get("cluster_version") == version)

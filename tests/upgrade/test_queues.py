@@ -1,4 +1,4 @@
-"""A cluster of the release, with items in every state, is upgraded under its producer and worker. Then the workers are."""
+"""A released cluster with items in every state is upgraded under its producer and worker. Then the workers are."""
 
 import collections
 import itertools

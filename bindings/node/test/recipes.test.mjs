@@ -49,10 +49,11 @@ test("a lost claim aborts its signal and fails process, but does not hide the ha
   const queue = await queueWith('a');
   const lose = async (claim) => {
     const aborted = once(claim.signal, 'abort');
-    await client.delete(claim.key);
+    await queue.remove(claim.id);
     await within(aborted);
   };
   await assert.rejects(queue.process(lose), LockLostError);
+  await queue.put('b');
   await assert.rejects(within(queue.process((claim) => lose(claim).then(fail))), failure);
 });
 

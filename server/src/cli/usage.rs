@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_destructive_command_is_never_suggested() {
         for line in [
-            &["quorate", "queue", "pause", "q"][..],
+            &["quorate", "queue", "purg", "q"][..],
             &["quorate", "dl", "key"],
             &["quorate", "config", "push", ".", "--prun"],
         ] {

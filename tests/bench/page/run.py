@@ -33,7 +33,7 @@ STEPS = {
     "node-pick": ["node", BENCH / "pick.mjs"],
     "changes": [*EMBEDDING, "views.py --beside-etcd"],
     "handover": [*EMBEDDING, "handover.py"],
-    "queues": [sys.executable, BENCH / "queues/run.py", "--no-delayed"],
+    "queues": [sys.executable, BENCH / "queues/run.py", "--only", "bullmq"],
     "partitions": [sys.executable, BENCH / "partitions/run.py", "--only", "handover", "kill", "join", "--rounds", "1"],
     "load": [*LOAD, "-only", "alone,three,handover", "-turns", "5"],
     "aged": [*LOAD, "-only", "aged", "-rows", "space,compaction,list,restart,member,failover,silence", "-turns", "1"],

@@ -107,6 +107,7 @@ static void only_an_ack_removes_an_item(void) {
   OK(quorate_delete(client, TEXT(quorate_lock_key(claimed, NULL)), false, SOON, NULL, NULL,
                     &error));
   expect_event(QUORATE_EVENT_LOST);
+  quorate_lock_t *next = claim(queue, 4);
   for (int i = 0; i < 2; i++) {
     FAILS(QUORATE_LOCK_LOST, quorate_claim_ack(claimed, SOON, NULL, &error));
   }
@@ -114,7 +115,7 @@ static void only_an_ack_removes_an_item(void) {
   quorate_lock_free(&claimed);
 
   /* A claim outlives its queue's handle, and a cancelled ack goes on. */
-  claimed = claim(queue, 4);
+  claimed = next;
   quorate_work_queue_free(&queue);
   INVALID(quorate_once_done(claimed, SOON, NULL, &error));
   FAILS(QUORATE_CANCELLED, quorate_claim_ack(claimed, SOON, fired, &error));

@@ -167,16 +167,16 @@ impl Layout {
     }
 }
 
-/// `PRIORITY-REVISION-NUMBER[-TAG-NAME]`. Ids sort in the order of delivery, with delayed puts first in their priority.
+/// `PRIORITY-REVISION-NUMBER[-TAG-NAME]`. Ids sort in the order of delivery, with delayed puts first in their priority, by due time.
 pub(crate) fn new_id(
     priority: u32,
     (revision, index): (i64, usize),
-    is_delayed: bool,
+    due_ms: Option<u64>,
     name: Option<&str>,
 ) -> String {
-    let mut id = match is_delayed {
-        true => format!("{priority:05}-0-{revision:019}{index:03}"),
-        false => format!("{priority:05}-{revision:019}-{index:03}"),
+    let mut id = match due_ms {
+        Some(due_ms) => format!("{priority:05}-0-{due_ms:015}{revision:019}{index:03}"),
+        None => format!("{priority:05}-{revision:019}-{index:03}"),
     };
     id.extend(name.map(|name| format!("-{revision:x}{index:03x}-{}", escape(name))));
     id
@@ -241,8 +241,8 @@ mod tests {
     #[test]
     fn an_id_keeps_the_priority_and_any_name() {
         for name in [None, Some("a-b/c"), Some("%2F%25%"), Some("é ")] {
-            for is_delayed in [false, true] {
-                let id = new_id(7, (12, 3), is_delayed, name).into_bytes();
+            for due_ms in [None, Some(5)] {
+                let id = new_id(7, (12, 3), due_ms, name).into_bytes();
                 assert_eq!((priority_of(&id), name_of(&id).as_deref()), (7, name));
             }
         }

@@ -51,7 +51,10 @@ impl<K: KeysMut> Queue<K> {
             return Ok(outcome);
         }
         let (is_repeat, count) = (earlier.is_some(), put.items.len());
-        let revision = earlier.map_or(self.keys.revision(), |earlier| earlier.revision);
+        let (revision, put_ms) = match earlier {
+            Some(earlier) => (earlier.revision, earlier.expires.saturating_sub(SENDER_MS)),
+            None => (self.keys.revision(), self.now_ms),
+        };
         for (index, item) in put.items.into_iter().enumerate() {
             let number = index as u64;
             let key = (item.idempotency_key).map(|key| format!("{IDEMPOTENCY}{key}"));
@@ -61,7 +64,8 @@ impl<K: KeysMut> Queue<K> {
                 false => note.expires <= self.now_ms,
             });
             let name = item.name.as_deref();
-            let id = new_id(item.priority, (revision, index), item.delay_ms > 0, name);
+            let due_ms = (item.delay_ms > 0).then(|| put_ms.saturating_add(item.delay_ms));
+            let id = new_id(item.priority, (revision, index), due_ms, name);
             if is_added && !is_repeat {
                 let header = Header {
                     put: Some(self.now_ms),

@@ -38,8 +38,8 @@ enum Status {
 #[derive(Debug)]
 struct Expected {
     value: Vec<u8>,
-    /// Priority, whether it was put without a delay, and the number of its put.
-    rank: (u32, bool, usize),
+    /// Priority, the due time of a delayed put or else the latest time, and the number of its put.
+    rank: (u32, u64, usize),
     status: Status,
     deliveries: u32,
     claim: Option<(i64, i64)>,
@@ -110,9 +110,10 @@ impl Model {
             );
             if receipt.is_added {
                 self.keys.extend(item.idempotency_key.map(|key| (key, now)));
+                let due = (item.delay_ms > 0).then_some(now + item.delay_ms);
                 let expected = Expected {
                     value: item.value,
-                    rank: (item.priority, item.delay_ms == 0, self.next()),
+                    rank: (item.priority, due.unwrap_or(u64::MAX), self.next()),
                     status: self.after(item.delay_ms),
                     deliveries: 0,
                     claim: None,

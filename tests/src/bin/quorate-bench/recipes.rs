@@ -120,12 +120,8 @@ pub(crate) async fn throughput(ours: &Side, theirs: &Side, go: Option<&Path>) ->
         let name = format!("etcd's Go queue on etcd, of {GO_ITEMS}");
         println!("  {name:<38} {rate:>8.0}");
     }
-    for (name, side, clients) in [
-        ("Rust, one client", ours, 1),
-        ("Rust, a client each", ours, CONSUMERS),
-        ("Rust, one client, etcd as the server", theirs, 1),
-    ] {
-        let rate = take(side, clients, ITEMS).await?.time.as_secs_f64().recip();
+    for (name, clients) in [("Rust, one client", 1), ("Rust, a client each", CONSUMERS)] {
+        let rate = take(ours, clients, ITEMS).await?.time.as_secs_f64().recip();
         let ratio = peer.map(|peer| format!(" {:>6.1}x", rate / peer));
         println!("  {name:<38} {rate:>8.0}{}", ratio.unwrap_or_default());
     }
