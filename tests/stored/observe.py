@@ -17,8 +17,8 @@ from unittest import mock
 import quorate
 from servers import ETCDCTL, QUORATE, TIMEOUT, temporary_servers, until
 
-#: Stored data of any cluster version comes up at this one.
-NEWEST_VERSION = 9
+#: Stored data of any cluster version comes up at the first, and moves to the second once all members are up.
+LOWEST_VERSION, NEWEST_VERSION = 8, 9
 
 
 @contextlib.contextmanager

@@ -47,7 +47,7 @@ def test_two_members_of_three_come_up_whole_and_take_writes(expected, servers):
         assert observe.catalog(member.client) == expected[name]["contents"]["catalog"]
     for member in members:
         assert observe.contents(member.wait().client) == expected[member.name]["contents"]
-        observe.await_recorded_version(member.data)
+        observe.await_recorded_version(member.data, observe.LOWEST_VERSION)
     for member in members:
         observe.assert_takes_writes(member.client)
 

@@ -61,8 +61,10 @@ def test_a_block_raises_if_it_cannot_acknowledge(server, client, name):
     other = Client(server.client)
     with pytest.raises((quorate.ClosedError, quorate.LockLostError)), other.queue(name).claim():
         other.close()
-    with pytest.raises(quorate.LockLostError), client.queue(name).claim():
-        client.queue(name).purge()
+    with pytest.raises(quorate.LockLostError), client.queue(name).claim() as claim:
+        lose(client, claim)
+        successor = client.queue(name).claim()
+    successor.ack()
 
 
 def test_a_dropped_claim_warns_and_returns_its_item(client, name):

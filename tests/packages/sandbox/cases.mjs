@@ -166,6 +166,19 @@ test('a group that outlives a reset gets its partitions back, without the checkp
   await running;
 });
 
+test('a drain skips delays, and reports dead letters', async () => {
+  const [mails, sent, stop] = [client.queue('mails'), [], new AbortController()];
+  const send = (claim) => (`${claim.value}` === 'bad' ? claim.reject('no address') : sent.push(`${claim.value}`));
+  const running = mails.run(send, { signal: stop.signal });
+  await mails.putAll(['now', { value: 'tomorrow', delayMs: 86_400_000 }]);
+  await sandbox.drain('mails');
+  assert.deepEqual(sent.sort(), ['now', 'tomorrow']);
+  await mails.put('bad');
+  await assert.rejects(sandbox.drain('mails'), /has failed: no address/);
+  stop.abort();
+  await running;
+});
+
 test('a throwaway server stays separate', async () => {
   const server = await startServer();
   const other = new Client(server.endpoint);

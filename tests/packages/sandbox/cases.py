@@ -167,6 +167,22 @@ def test_a_reset_restarts_a_partition_whose_checkpoint_it_undoes(quorate_sandbox
     group.stop()
 
 
+def test_a_drain_skips_delays_and_reports_dead_letters(quorate_sandbox):
+    mails, sent = client.queue("mails"), []
+
+    def send(claim):
+        return claim.reject("no address") if claim.value == b"bad" else sent.append(claim.value)
+
+    threading.Thread(target=mails.run, args=[send], daemon=True).start()
+    mails.put_all(["now", quorate.NewItem("tomorrow", delay=86_400)])
+    quorate_sandbox.drain("mails")
+    assert sorted(sent) == [b"now", b"tomorrow"]
+    mails.put("bad")
+    with pytest.raises(RuntimeError, match="has failed: no address"):
+        quorate_sandbox.drain("mails")
+    mails.stop()
+
+
 def test_a_guard_that_nobody_holds_is_an_error(quorate_sandbox, monkeypatch):
     monkeypatch.setattr(quorate_sandbox, "timeout", 0)
     with pytest.raises(TimeoutError, match="named 'typo'"):
