@@ -1,10 +1,11 @@
 """Runs a member with the released server or with the new one, and programs with the new SDK."""
 
+import json
 import os
 import sys
 
-from observe import await_recorded_version
-from servers import QUORATE
+from observe import LOWEST_VERSION
+from servers import QUORATE, until
 
 OLD, NEW = os.environ.get("QUORATE_RELEASED"), QUORATE
 #: The tests themselves have the released SDK, from PYTHONPATH, which this interpreter ignores.
@@ -20,5 +21,8 @@ def start(member, binary):
 
 def settled(member):
     """Waits until a member is ready. A new cluster of the release gets its cluster version a moment later."""
-    await_recorded_version(member.wait().data)
+    identity = member.wait().data / "IDENTITY"
+    until(
+        "the version is recorded", lambda: json.loads(identity.read_text()).get("cluster_version", 0) >= LOWEST_VERSION
+    )
     return member

@@ -21,7 +21,7 @@ def listed(client):
 
 
 def test_a_member_joins_and_leads(servers, first, other):
-    founder = settled(start(servers.member("serve"), first))
+    founder = settled(start(servers.member("serve", "--max-cluster-version", 8), first))
     command(other, founder, "config", "publish", "-", "--name", "a.env", stdin="A=1\n")
     late = settled(start(servers.member("serve", "--join", founder.peer), other))
     late.until("it leads", lambda: not late.quorate("member", "lead", late.name, check=False).returncode)

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import quorate
+from observe import await_recorded_version
 from releases import NEW, OLD, settled, start
 from servers import TIMEOUT, run, until
 
@@ -136,11 +137,13 @@ def test_three_members_are_replaced_under_load_and_one_can_go_back(servers, clea
     replace(three, NEW)
     replace(two, OLD)
     replace(two, NEW)
-    one.quorate("cluster-version", "release")
-    # Both releases have the same cluster version, so the way back stays open without a hold.
     replace(three, OLD)
     lead(three)
     replace(three, NEW)
+    one.quorate("cluster-version", "release")
+    for member in members:
+        await_recorded_version(member.data)
+    load.continues()
     load.stop()
 
     assert load.tokens == sorted(set(load.tokens))

@@ -103,7 +103,9 @@ def interfaces(servers):
         row("Python, put_all", lambda queue: rate(20_000, lambda: queue.put_all([VALUE] * 20_000)))
 
         def put_lines(queue, items=20_000):
-            return rate(items, lambda: server.quorate("queue", "put", queue.name, "--lines", stdin=f"{VALUE}\n" * items))
+            return rate(
+                items, lambda: server.quorate("queue", "put", queue.name, "--lines", stdin=f"{VALUE}\n" * items)
+            )
 
         def run_commands(queue, items=2000):
             put_lines(queue, items)
@@ -125,7 +127,9 @@ def backlogs(servers):
             queue = client.queue(state)
             for count, added in (1000, 1000), (1_000_000, 999_000):
                 queue.put_all([quorate.NewItem(VALUE, **options)] * added)
-                print(f"| {count:,} {state} | {median(c_worker, server, queue, 20_000, 64, rounds=5):.0f} |", flush=True)
+                print(
+                    f"| {count:,} {state} | {median(c_worker, server, queue, 20_000, 64, rounds=5):.0f} |", flush=True
+                )
             queue.purge()
 
 
