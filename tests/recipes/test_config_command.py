@@ -96,8 +96,8 @@ def test_queue_items_are_neither_deleted_nor_restored(server, app, flags):
     jobs = f"{app}/jobs"
     load(server, f"{app}/config", {"1234567890123456789": 1, "1234567890123456789-a": 1})
     server.quorate("queue", "put", jobs, "item", *flags)
-    # As etcd's Go recipes put an item.
-    server.quorate("put", f"{jobs}/1766793600000000000", "item")
+    # As release 0.5.0 puts an item.
+    server.quorate("put", f"{jobs}/1766793600000000000-694d77aa9e38260f", "item")
     for prefix in [app, jobs, f"{app}/__quorate"]:
         assert refused("import", prefix, "-", "--prune")
     assert refused("rollback", app) and refused("rollback", jobs)

@@ -127,8 +127,7 @@ export class Queue {
     const { signal, ...settings } = known(options, ['concurrency', 'retryDelayMs', 'maxRetryDelayMs', 'signal']);
     const start = () => this.#queue.runner(settings, startLimits(this.#limits));
     callable('handler', handler);
-    const traced = (claim: Claim): unknown => continuing(claim.traceparent, () => handler(claim));
-    await runTurns(start, (turn) => new Claim(turn, this.#keeper), traced, signal);
+    await runTurns(start, (turn) => new Claim(turn, this.#keeper), handler, signal);
   }
 
   /** Claims one item and calls `handler`. Acknowledges the item when that returns, and resolves to its result;
@@ -138,7 +137,7 @@ export class Queue {
     const claim = await this.claim(options);
     return claim.finishAfter(async (): Promise<Awaited<T>> => {
       try {
-        return await continuing(claim.traceparent, () => handler(claim));
+        return await handler(claim);
       } catch (error) {
         claim.setError(error);
         throw error;
@@ -262,6 +261,11 @@ export class Claim extends Finishable {
     ({ value: this.value, name: this.name, priority: this.priority, deliveries: this.deliveries } = item);
     ({ id: this.id, lastError: this.lastError, traceparent: this.traceparent } = item);
     this.#guard = turn.guard;
+  }
+
+  /** @internal */
+  override scope<T>(work: (guard: this) => T): Promise<Awaited<T>> {
+    return continuing(this.traceparent, () => super.scope(work));
   }
 
   /** Returns the item to the queue, or sets it aside after its last delivery. Does nothing once the claim has ended.

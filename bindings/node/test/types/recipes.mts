@@ -29,7 +29,7 @@ export async function guards(client: Client, signal: AbortSignal): Promise<void>
 
 export async function queues(client: Client, signal: AbortSignal): Promise<void> {
   const queue = client.queue('jobs', { priority: true, maxDeliveries: 3 });
-  const added: boolean = await queue.put('work', { priority: 1, idempotencyKey: 'once' });
+  const added: string | null = await queue.put('work', { priority: 1, idempotencyKey: 'once' });
   const length: number = await queue.process(async (claim) => claim.value.length);
   for await (const claim of queue.claims({ signal })) await claim.ack();
   await using claim = await queue.claim({ timeoutMs: 0 });

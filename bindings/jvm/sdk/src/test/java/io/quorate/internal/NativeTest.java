@@ -57,8 +57,8 @@ class NativeTest {
 
   @Test
   void aClaimThatIsNotTakenIsNoDelivery() throws Exception {
-    RawQueue queue = client.queue(unique("queue"), false, null, null, null, null, false);
-    run(queue.put(VALUE, null, null, null));
+    RawQueue queue = client.queue(unique("queue"), null, null, null, null, false);
+    run(queue.putAll(List.of(new RawNewItem(VALUE, null, null, null, null)), ""));
     finished(queue.claim(TIMEOUT)).close();
     Value.Guard claim = (Value.Guard) run(queue.claim(TIMEOUT));
     assertEquals(1, claim.getItem().getDeliveries());
