@@ -150,6 +150,10 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     assert call("listQueues")["queues"]
     connect(server, "root").queue("thumbnails", max_deliveries=1).claim(timeout=TIMEOUT).release()
     assert call("listDeadLetters")["dead_letters"]
+    call.each("putQueueItems", "controlQueue")
+    assert call("listQueueItems")["items"]
+    claim = call("claimQueueItem")["claim"]
+    assert call("finishQueueItem", {"name": "thumbnails", "claim": claim, "action": "ack"})["finished"]
     connect(server, "root").run_once("backup", 1, lambda run: None)
     assert call("listJobs")["jobs"][0]["runs"]
     for key, value in [("set", '{"count":2}'), ("workers/a", "{}"), ("owners/0", "a")]:

@@ -122,9 +122,9 @@ struct ItemListing {
     /// The name of the queue.
     #[param(example = "thumbnails")]
     name: String,
-    /// The state of the items.
+    /// The state of the items; by default `ready`.
     #[serde(default)]
-    #[param(inline, default = "ready")]
+    #[param(inline)]
     state: QueueItemState,
     /// The most items, up to 200.
     #[serde(default, deserialize_with = "fields::count")]
