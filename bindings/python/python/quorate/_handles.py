@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import warnings
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import ClassVar, Protocol
 
 from quorate import _quorate, _testing
@@ -61,6 +61,10 @@ class Fenced(Renewed):
 
     def _keep(self) -> None:
         self._guard.set_collectable()
+
+    def _job_context(self) -> AbstractContextManager[None]:
+        """What ``run`` calls its job in."""
+        return nullcontext()
 
     def _begin_block(self, *, is_async: bool) -> None:
         with suppress(ForkedClientError):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from contextlib import nullcontext, suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Literal
 
@@ -12,7 +12,7 @@ from quorate._async_handles import AsyncWork, Entering, check_in_task
 from quorate._context import continuing, current_traceparent
 from quorate._errors import ForkedClientError
 from quorate._handles import Fenced
-from quorate._jobs import await_job, summary
+from quorate._jobs import summary
 from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import hand_over
 from quorate._runner import Tasks, Threads
@@ -25,6 +25,9 @@ ItemState = Literal["ready", "claimed", "delayed", "dead"]
 class _Claimed(Fenced):
     _consequence = "the item was returned to its queue"
     _item: QueueItem
+
+    def _job_context(self) -> AbstractContextManager[None]:
+        return continuing(self.traceparent) if self.traceparent else nullcontext()
 
     @property
     def id(self) -> str:
@@ -143,18 +146,6 @@ class AsyncClaim(_Claimed, AsyncWork):
         await self._give_up()
 
 
-def _traced(job: Callable[[Claim], object], claim: Claim) -> object:
-    if claim.traceparent is None:
-        return job(claim)
-    with continuing(claim.traceparent):
-        return job(claim)
-
-
-async def _traced_task(job: Callable[[AsyncClaim], object], claim: AsyncClaim) -> object:
-    with continuing(claim.traceparent) if claim.traceparent else nullcontext():
-        return await await_job(job, claim)
-
-
 class _BaseQueue:
     def __init__(self, core: _quorate.Core, name: str, queue: _quorate.Queue, limits: HoldLimits | None = None) -> None:
         self._core = core
@@ -221,9 +212,7 @@ class Queue(_BaseQueue):
         once the client is closed.
         """
         limits = start_limits(self._limits, check_on_thread)
-        Threads(
-            self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, partial(_traced, job)
-        ).run()
+        Threads(self._queue.runner(concurrency, retry_delay, max_retry_delay, limits), Claim, job).run()
 
     def claim(self, *, timeout: Duration | None = None, keep: bool = True) -> Claim:
         """Waits for the next item: ``with queue.claim() as claim:``. Raises ``QuorateTimeoutError``.
@@ -314,7 +303,7 @@ class AsyncQueue(_BaseQueue):
         """
         limits = start_limits(self._limits, check_in_task)
         runner = self._queue.runner(concurrency, retry_delay, max_retry_delay, limits)
-        await Tasks(runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), partial(_traced_task, job)).run()
+        await Tasks(runner, partial(AsyncClaim, cancel_on_loss=cancel_on_loss), job).run()
 
     def claim(
         self, *, timeout: Duration | None = None, cancel_on_loss: bool = True, keep: bool = True

@@ -120,7 +120,8 @@ class Threads(_Lanes[Guard]):
             try:
                 _stopping.follow_handlers()
                 guard._begin_block(is_async=False)
-                result = call_job(self._job, guard)
+                with guard._job_context():
+                    result = call_job(self._job, guard)
             except BaseException as raised:
                 error = raised
             is_busy, complete = self._end(guard, result, error, _stopping.is_interruption(error))
@@ -156,7 +157,8 @@ class Tasks(_Lanes[AsyncGuard]):
                 result, error = None, None
                 try:
                     _stopping.follow_handlers()
-                    result = await await_job(self._job, guard)
+                    with guard._job_context():
+                        result = await await_job(self._job, guard)
                 except BaseException as raised:
                     error = raised
                 if await guard._was_cancelled_by_loss(error) and isinstance(error, asyncio.CancelledError):
