@@ -1,11 +1,12 @@
 /** Child processes that a guard's signal has aborted. Their promises reject at once, but they may work on. */
 
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { subscribe } from 'node:diagnostics_channel';
 import { type EventEmitter, errorMonitor } from 'node:events';
 
 /** The exits of aborted children, by the reason of the abort. */
 const exits = new WeakMap<object, Promise<unknown>>();
-let scopes = 0;
+/** The subscription stays: each change of it resets a prototype, which slows all code down. */
+let isSubscribed = false;
 
 function observe(message: unknown): void {
   const child = (message as { process: EventEmitter }).process;
@@ -17,11 +18,11 @@ function observe(message: unknown): void {
 
 /** Settles like `work`, once the children that were aborted with the `reason` have exited. */
 export async function withChildren<T>(work: () => T, reason: () => object): Promise<Awaited<T>> {
-  if (scopes++ === 0) subscribe('child_process', observe);
+  if (!isSubscribed) subscribe('child_process', observe);
+  isSubscribed = true;
   try {
     return await work();
   } finally {
-    if (--scopes === 0) unsubscribe('child_process', observe);
     await exits.get(reason());
   }
 }

@@ -167,6 +167,7 @@ def samples() -> list[object]:
         quorate.ServerStatus("127.0.0.1:1"),
         quorate.Policy(1, "{}"),
         quorate.QueueItem(b"v", None, 0, 1),
+        quorate.NewItem(b"v"),
         quorate.QueueStatus(1, 0, 0, 0, True),
         quorate.ConfigFreshness("stale", 0.5, quorate.UnavailableError("no server")),
         quorate.ConfigRejection(2, "k", "invalid JSON"),
