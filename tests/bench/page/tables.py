@@ -60,9 +60,15 @@ HEADLINE = [
     ),
     ("puts per second (three members, 64 callers, 256 bytes)", "put, three members: operations/s", ""),
     ("server CPU for each of those puts (sum of the members)", "put, three members: CPU, µs", " µs"),
+    (
+        "queue items per second (one member, one worker, 64 at a time)",
+        "one worker with 64 lanes",
+        "",
+        "BullMQ on Redis",
+    ),
 ]
 #: The README's last row is one on which Quorate loses. Each run prints the figures of these candidates.
-LOSS = "queue"
+LOSS = "list"
 LOSSES = {
     "python-cpu": ("a Python consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Python", " µs"),
     "node-cpu": ("a Node.js consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Node.js", " µs"),
@@ -72,7 +78,6 @@ LOSSES = {
         " ms",
     ),
     "list": ("server CPU to list all keys (one member, 400 MB)", "aged store, list: CPU in pages of 10,000, s", " s"),
-    "queue": ("queue items per second (one member, one worker, 64 at a time)", "concurrency 64", "", "BullMQ on Redis"),
 }
 
 
