@@ -103,7 +103,8 @@ def replace(servers, server, copy, flags):
         run(binary, "mirror", "--from", server.client, "--to", standby.client, "--once")
     server.kill()
     if copy == "restart":
-        return server.start().wait()
+        # A server whose store is full does not count as healthy.
+        return server.start().wait(quorum=False)
     if copy == "promotion":
         standby.quorate("standby", "promote", "--yes")
         standby.stop()
@@ -112,7 +113,7 @@ def replace(servers, server, copy, flags):
         successor = servers.member("serve", *flags, binary=[binary], data=data)
     successor.command = [str(part).replace(successor.client, server.client) for part in successor.command]
     successor.client, successor.url = server.client, server.url
-    return successor.start().wait()
+    return successor.start().wait(quorum=False)
 
 
 def execute(scenarios, options):
