@@ -18,9 +18,10 @@ def test_a_hold_below_the_lowest_cluster_version_is_ignored(archive, servers, tm
     observe.extract(archive, tmp_path)
     server = servers.start("serve", data=tmp_path / "data")
     observe.assert_takes_writes(server.client)
-    assert [row["cluster_version"] for row in observe.cli(server.client, "cluster-version")] == [observe.NEWEST_VERSION]
-    observe.await_recorded_version(server.data)
+    assert [row["cluster_version"] for row in observe.cli(server.client, "cluster-version")] == [observe.LOWEST_VERSION]
+    observe.await_recorded_version(server.data, observe.LOWEST_VERSION)
     observe.cli(server.client, "cluster-version", "release")
+    observe.await_recorded_version(server.data)
 
 
 if __name__ == "__main__":
