@@ -217,6 +217,7 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
     };
     let compare = message!(etcd::Compare { key: "t", target_union: etcd::compare::TargetUnion::Version(0) });
     let target = message!(v1::OverrideTarget { id: "i" });
+    let sweep = v1::queue_change::Action::Control(v1::QueueControl::default());
     vec![
         call("range", Rule::Right, Call::Range(message!(etcd::RangeRequest { key: "t" }))),
         call("put", Rule::Right, Call::Put(message!(etcd::PutRequest { key: "t" }))),
@@ -224,6 +225,7 @@ fn inner_commands() -> Vec<(&'static str, &'static str, &'static str, Rule, Vec<
         call("txn", Rule::Right, Call::Txn(message!(etcd::TxnRequest { compare: [compare] }))),
         call("lease_grant", Rule::User, Call::LeaseGrant(message!(etcd::LeaseGrantRequest { ttl: 60 }))),
         call("lease_revoke", Rule::Right, Call::LeaseRevoke(message!(etcd::LeaseRevokeRequest { id: 9 }))),
+        call("queue", Rule::Right, Call::Queue(message!(v1::QueueChange { queue: "jobs", action: Some(sweep) }))),
         decide("set_override", What::SetOverride(message!(v1::Override { target: target.clone(), effect: v1::r#override::Effect::Weight(1) }))),
         decide("clear_overrides", What::ClearOverrides(target)),
         decide("put_instance", What::PutInstance(message!(v1::PersistentInstance { service: service("db"), instance: instance("127.0.0.1:1") }))),

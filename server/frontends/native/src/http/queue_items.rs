@@ -365,7 +365,6 @@ struct QueueFinishRequest {
     claim: QueueClaim,
     /// `ack` deletes the item, `release` returns it, `reject` sets it aside, and `postpone` returns it without counting
     /// this delivery.
-    #[schema(inline)]
     action: QueueItemEnd,
     /// For `release` and `postpone`, such as `30s`.
     #[serde(default, deserialize_with = "fields::json_text")]
@@ -438,7 +437,6 @@ struct QueueControlRequest {
     /// The name of the queue.
     name: String,
     /// As the command of `quorate queue` with this name.
-    #[schema(inline)]
     action: QueueAction,
     /// The item, for `retry` and `remove`.
     id: Option<String>,
