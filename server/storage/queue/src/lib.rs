@@ -41,13 +41,13 @@ pub use self::record::Record;
 /// The newest version of a key.
 #[derive(Clone, Debug)]
 pub struct Row {
-    /// Its value.
+    /// The key's value.
     pub value: Bytes,
     /// The revision of its creation.
     pub created: i64,
     /// The revision of this version.
     pub modified: i64,
-    /// Its lease, or 0.
+    /// The key's lease, or 0.
     pub lease: i64,
 }
 

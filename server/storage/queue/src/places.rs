@@ -14,7 +14,7 @@ pub(crate) enum Place {
     /// A ready item, as etcd's Go recipes or release 0.5.0 have put it under this key.
     Inbox(Bytes),
     Ready,
-    /// Its owner key may have gone with its lease.
+    /// A claimed item, whose owner key may have gone with its lease.
     Claimed,
     /// With its due time.
     Delayed(u64),

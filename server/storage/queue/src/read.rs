@@ -13,19 +13,19 @@ const MAX_PAGE_BYTES: usize = 4 << 20;
 /// Stands for the inbox among the directories of a list.
 const INBOX: &str = "";
 
-/// What a waiting consumer waits for.
+/// The event that a waiting consumer needs.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outlook {
-    /// It should send a round.
+    /// The consumer should send a round.
     Called,
-    /// It is the first, and waits for a change of the [sources](crate::Layout::sources), or until this time.
+    /// The consumer is first, and waits for a change of the [sources](crate::Layout::sources), or until this time.
     First {
         /// The next due time, or the end of a note.
         until_ms: Option<u64>,
     },
-    /// It waits for a change of another waiter's key.
+    /// The consumer waits for a change of another waiter's key.
     Behind {
-        /// That key.
+        /// The other waiter's key.
         key: Vec<u8>,
         /// If an item is available: the revision of the first waiter, which has stalled if this stays the same.
         unserved: Option<i64>,

@@ -34,7 +34,7 @@ pub(crate) struct Header {
     /// The end of its delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) due: Option<u64>,
-    /// Its last claim, until that claim's consumer has finished it.
+    /// The item's last claim, until that claim's consumer has finished it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) claim: Option<Claim>,
     /// Whether that consumer works on other items too.

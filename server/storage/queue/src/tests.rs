@@ -29,7 +29,7 @@ fn control(verb: Control, id: &str) -> Action {
 enum Status {
     Ready,
     Held,
-    /// Its lease has ended, and no command has run since.
+    /// The claim's lease has ended, and no command has run since.
     Orphan,
     Delayed(u64),
     Dead,
