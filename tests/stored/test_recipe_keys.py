@@ -7,6 +7,7 @@ from servers import QUORATE, run
 
 QUEUE, JOB = "__quorate/queue/mail/", "__quorate/once/report/"
 NEWER = "__quorate/queue/orders/"
+DUE, FAR = "00000-0-0000000000010000000000000000000008002", "00000-0-0999999999999990000000000000000008003"
 KEYS = {
     # Release 0.4.0.
     QUEUE + "dead/00000-0000000000000000005-1798761600000000000-1f": '{"deliveries":10}\nold',
@@ -18,10 +19,10 @@ KEYS = {
     NEWER + "returned/00007-0000000000000000008-000-8000-a%2Fb": '{"deliveries":0,"put":1,"trace":"00-ab-cd-01"}\nnew',
     NEWER + "names/a%2Fb/8000": "",
     NEWER + "claimed/00000-0000000000000000008-001": '{"deliveries":1,"put":1,"claim":[9,77],"shared":true}\norphan',
-    NEWER + "delayed/00000-0-0000000000000000008002": '{"deliveries":0,"put":1,"due":1000}\ndue',
-    NEWER + "due/000000000001000-00000-0-0000000000000000008002": "",
-    NEWER + "delayed/00000-0-0000000000000000008003": '{"deliveries":0,"put":1,"due":99999999999999}\nfar',
-    NEWER + "due/099999999999999-00000-0-0000000000000000008003": "",
+    NEWER + "delayed/" + DUE: '{"deliveries":0,"put":1,"due":1000}\ndue',
+    NEWER + "due/000000000001000-" + DUE: "",
+    NEWER + "delayed/" + FAR: '{"deliveries":0,"put":1,"due":99999999999999}\nfar',
+    NEWER + "due/099999999999999-" + FAR: "",
     NEWER + "idempotency/once": '{"expires":99999999999999,"revision":8,"number":0}',
     NEWER + "expiry/099999999999999-idempotency/once": "",
     NEWER + "settings": '{"max_deliveries":2}',
