@@ -55,7 +55,8 @@ fn is_exempt(target: &Target) -> bool {
         entry => entry.strip_suffix(&port).unwrap_or(entry),
     });
     let entries = Vec::from_iter(entries.map(|entry| entry.trim_matches(['*', '[', ']'])));
-    let matcher = Matcher::builder().all("any").no(entries.join(",")).build();
+    let matcher = Matcher::builder().all("any").no(entries.join(","));
+    let matcher = matcher.build_lossy();
     let uri = format!("http://{}", target.address).parse();
     host == "localhost"
         || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())

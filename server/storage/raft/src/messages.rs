@@ -4,7 +4,8 @@ use quorate_proto::v1::append_answer::Outcome as AppendOutcome;
 use quorate_proto::v1::{self as wire, RefusalReason};
 
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 
 use crate::encoding::{
@@ -12,7 +13,7 @@ use crate::encoding::{
     vote_to_wire,
 };
 use crate::peers::PeerAnswer;
-use crate::types::{LogId, TypeConfig};
+use crate::types::{LogId, TypeConfig, Vote};
 
 pub(crate) fn append_to_wire(request: &AppendEntriesRequest<TypeConfig>) -> wire::AppendRequest {
     wire::AppendRequest {
@@ -52,51 +53,56 @@ pub(crate) fn append_from_wire(
     })
 }
 
-pub(crate) fn appended_to_wire(answer: &AppendEntriesResponse<TypeConfig>) -> wire::AppendAnswer {
+pub(crate) fn appended_to_wire(answer: &AppendResult<TypeConfig>) -> wire::AppendAnswer {
     let done = wire::Done {};
     let outcome = match answer {
-        AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-            AppendOutcome::Appended(done)
-        }
-        AppendEntriesResponse::Conflict => AppendOutcome::Conflict(done),
-        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote(vote_to_wire(vote)),
+        Ok(_) => AppendOutcome::Appended(done),
+        Err(AppendError::Conflict { .. }) => AppendOutcome::Conflict(done),
+        Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote(vote_to_wire(vote)),
     };
     wire::AppendAnswer {
         outcome: Some(outcome),
     }
 }
 
+/// The response to an append of the entries after `previous`, up to `last`.
 pub(crate) fn appended_from_wire(
     answer: &wire::AppendAnswer,
-) -> Result<AppendEntriesResponse<TypeConfig>, Unreadable> {
-    match &answer.outcome {
-        Some(AppendOutcome::Appended(_)) => Ok(AppendEntriesResponse::Success),
-        Some(AppendOutcome::Conflict(_)) => Ok(AppendEntriesResponse::Conflict),
-        Some(AppendOutcome::HigherVote(vote)) => {
-            Ok(AppendEntriesResponse::HigherVote(vote_from_wire(vote)))
-        }
-        None => Err(Unreadable::new(
-            "an append response",
-            "the message is empty",
-        )),
-    }
+    previous: Option<LogId>,
+    last: Option<LogId>,
+) -> Result<AppendResult<TypeConfig>, Unreadable> {
+    let invalid = |why| Unreadable::new("an append response", why);
+    Ok(match &answer.outcome {
+        Some(AppendOutcome::Appended(_)) => Ok(last),
+        Some(AppendOutcome::Conflict(_)) => Err(AppendError::Conflict {
+            log_id: previous.ok_or_else(|| invalid("a conflict before the first entry"))?,
+            hint: None,
+        }),
+        Some(AppendOutcome::HigherVote(vote)) => Err(AppendError::HigherVote(vote_from_wire(vote))),
+        None => return Err(invalid("the message is empty")),
+    })
 }
 
 pub(crate) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> wire::VoteRequest {
     wire::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last_log: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
+/// The wire does not name the leader behind a transfer. Reads and leases do not rely on openraft's lease, so a transfer
+/// overrides that of `own`, the receiver's vote, unless that is of the candidate's term already.
 pub(crate) fn vote_request_from_wire(
     request: &wire::VoteRequest,
+    own: Option<Vote>,
 ) -> Result<VoteRequest<TypeConfig>, Unreadable> {
+    let vote = required_vote("a vote request", request.vote.as_ref())?;
     Ok(VoteRequest {
-        vote: required_vote("a vote request", request.vote.as_ref())?,
+        vote,
         last_log_id: request.last_log.as_ref().map(log_id_from_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: own
+            .filter(|own| request.leadership_transfer && own.leader_id.term < vote.leader_id.term),
     })
 }
 
@@ -138,10 +144,7 @@ pub(crate) fn take_over_from_wire(
     ))
 }
 
-fn required_vote(
-    what: &str,
-    vote: Option<&quorate_proto::log::Vote>,
-) -> Result<crate::types::Vote, Unreadable> {
+fn required_vote(what: &str, vote: Option<&quorate_proto::log::Vote>) -> Result<Vote, Unreadable> {
     vote.map(vote_from_wire)
         .ok_or_else(|| Unreadable::new(what, "the vote is missing"))
 }

@@ -14,8 +14,8 @@ use openraft::entry::RaftEntry as _;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 
 use quorate_store::Store;
@@ -29,7 +29,7 @@ use crate::peers::{PeerAnswer, PeerRequest, Peers};
 use crate::propose::Backlog;
 use crate::snapshot;
 use crate::trim::Receivers;
-use crate::types::{Member, TypeConfig, Vote};
+use crate::types::{Entry, Member, TypeConfig, Vote};
 
 /// Appends on their way to one member at a time. With a batch in each entry, a few fill any line.
 const APPENDS_IN_FLIGHT: usize = 16;
@@ -39,7 +39,7 @@ const PIGGYBACK_WITHIN: Duration = Duration::from_millis(2);
 type Append = AppendEntriesRequest<TypeConfig>;
 type Snapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Checkpoint>;
 type RpcError = RPCError<TypeConfig>;
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RpcError>;
+type AppendResult = Result<openraft::raft::AppendResult<TypeConfig>, RpcError>;
 
 /// Makes connections to members.
 pub(crate) struct Network {
@@ -134,11 +134,9 @@ impl Peer {
         }
     }
 
-    fn append(
-        &self,
-        request: &AppendEntriesRequest<TypeConfig>,
-    ) -> impl Future<Output = Result<AppendEntriesResponse<TypeConfig>, RpcError>> + Send + use<>
-    {
+    fn append(&self, request: &Append) -> impl Future<Output = AppendResult> + Send + use<> {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(Entry::log_id).or(previous);
         if let Some(committed) = &request.leader_commit {
             self.leadership.commits(committed.index);
         }
@@ -147,9 +145,8 @@ impl Peer {
         let peer = self.clone();
         async move {
             match asked.await? {
-                PeerAnswer::Append(answer) => {
-                    messages::appended_from_wire(&answer).map_err(|error| peer.unreachable(error))
-                }
+                PeerAnswer::Append(answer) => messages::appended_from_wire(&answer, previous, last)
+                    .map_err(|error| peer.unreachable(error)),
                 other => Err(peer.mismatch(&other)),
             }
         }
@@ -181,7 +178,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> AppendResult {
         self.append(&request).await
     }
 
@@ -199,11 +196,6 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let requests = Box::pin(piggyback(requests, move || backlog.is_there()));
         let mut latest = None;
         let sent = requests.map(move |request| {
-            let previous = request.prev_log_id;
-            let last = request
-                .entries
-                .last()
-                .map_or(previous, |entry| Some(entry.log_id()));
             // openraft purges nothing that an open stream has yet to send, so a slow member could fill the disk.
             let answered = match request.entries.first() {
                 Some(entry) if peer.receivers.is_cut(entry.log_id.index) => {
@@ -220,7 +212,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 }
                 let answer = answered?.await?;
                 drop(ends);
-                Ok(answer.into_stream_result(previous, last))
+                Ok(answer)
             }
         });
         let answers = sent.buffered(APPENDS_IN_FLIGHT);
@@ -340,7 +332,7 @@ fn piggyback(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::{Entry, EntryPayload, LogId};
+    use crate::types::{EntryPayload, LogId};
 
     fn append(entries: u64) -> Append {
         let vote = Vote::new_committed(1, 1);

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::evidence::Evidence;
-pub(crate) use self::failover::{Failover, end_lease_of};
+pub(crate) use self::failover::Failover;
 use crate::config::Timing;
 use crate::leadership::is_sole_voter;
 use crate::types::Raft;

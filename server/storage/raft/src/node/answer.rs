@@ -15,8 +15,8 @@ use crate::messages::{self, invalid, refusal};
 use crate::peers::{PeerAnswer, PeerRequest, WireVote};
 use crate::propose::{self, unanswered_to_wire};
 use crate::routing::Route;
-use crate::types::{LeaderId, TypeConfig};
-use crate::{encoding, snapshot, vigil};
+use crate::types::{LeaderId, TypeConfig, Vote};
+use crate::{encoding, snapshot};
 
 impl Node {
     /// Why a request of that member is not to be answered, if so: it was removed, or is none. To be asked before
@@ -171,6 +171,13 @@ impl Inner {
         Ok(PeerAnswer::Append(messages::appended_to_wire(&appended)))
     }
 
+    fn saved_vote(&self) -> Option<Vote> {
+        self.log
+            .newest_vote()
+            .as_ref()
+            .map(encoding::vote_from_wire)
+    }
+
     fn knows_newer_than(&self, leader: &LeaderId) -> bool {
         let newest = self.log.newest_vote();
         newest.is_some_and(|vote| (vote.term, vote.candidate) > (leader.term, leader.node_id))
@@ -203,7 +210,7 @@ impl Inner {
     }
 
     async fn vote(&self, request: &VoteRequest) -> Answer {
-        let request = match messages::vote_request_from_wire(request) {
+        let request = match messages::vote_request_from_wire(request, self.saved_vote()) {
             Ok(request) => request,
             Err(error) => return Ok(invalid(error)),
         };
@@ -216,12 +223,10 @@ impl Inner {
     }
 
     async fn pre_vote(&self, request: &VoteRequest) -> Answer {
-        let request = match messages::vote_request_from_wire(request) {
+        let request = match messages::vote_request_from_wire(request, self.saved_vote()) {
             Ok(request) => request,
             Err(error) => return Ok(invalid(error)),
         };
-        let ended = vigil::end_lease_of(&self.raft, request.vote.leader_id).boxed();
-        ended.await.map_err(stopped)?;
         let mut answer = self.raft.pre_vote(request.clone()).await.map_err(stopped)?;
         answer.vote_granted |= self.evidence.grants(&request, &answer);
         Ok(PeerAnswer::Vote(messages::vote_answer_to_wire(&answer)))

@@ -51,14 +51,16 @@ impl Evidence {
         *self.gone.lock() = leader;
     }
 
-    /// Whether to grant a failover's pre-vote that openraft has rejected only for the lease of a leader that is gone.
+    /// Whether to grant a pre-vote that openraft has rejected only for its leader's lease: that of a failover if the
+    /// leader is gone, or the leader's own, as after a restart that was too quick for a refused connection.
     pub(crate) fn grants(
         &self,
         request: &VoteRequest<TypeConfig>,
         own: &VoteResponse<TypeConfig>,
     ) -> bool {
-        request.leadership_transfer
-            && *self.gone.lock() == Some(own.vote)
+        let is_gone =
+            request.leadership_transfer_from.is_some() && *self.gone.lock() == Some(own.vote);
+        (is_gone || request.vote.leader_id.node_id == own.vote.leader_id.node_id)
             && request.vote.leader_id.term > own.vote.leader_id.term
             && request.last_log_id >= own.last_log_id
     }

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::Fatal;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -25,7 +24,7 @@ use crate::log::LogStore;
 use crate::messages;
 use crate::peers::{PeerAnswer, PeerRequest, Peers};
 use crate::routing::{Leader, Route, Routing};
-use crate::types::{LeaderId, Raft, TypeConfig, Vote};
+use crate::types::{Raft, Vote};
 
 /// A working leader reconnects with its next heartbeat at the latest, and gets this much longer.
 const RECONNECT_MARGIN: Duration = Duration::from_millis(50);
@@ -123,7 +122,7 @@ impl Failover {
         let request = messages::vote_request_to_wire(&VoteRequest {
             vote: Vote::new(leader.leader_id.term + 1, own_id),
             last_log_id,
-            leadership_transfer: true,
+            leadership_transfer_from: Some(leader),
         });
         // If the connection to a voter broke too, the fault is the network's, and the leader may be about to reconnect.
         let is_witness = |id: &u64| self.peers.connected_for(*id) >= Some(closed.elapsed());
@@ -151,15 +150,4 @@ impl Failover {
         let has_majority = is_majority(membership, |id| granted.contains(id));
         has_majority.then_some(better)
     }
-}
-
-/// Ends the lease of this member's leader if that asks for a pre-vote itself, as it does after a restart that was too
-/// quick for a refused connection. openraft ignores this for any other candidate.
-pub(crate) async fn end_lease_of(
-    raft: &Raft,
-    candidate: LeaderId,
-) -> Result<(), Fatal<TypeConfig>> {
-    let led = Vote::new_committed(candidate.term.saturating_sub(1), candidate.node_id);
-    let request = TransferLeaderRequest::new(led, candidate.node_id, None);
-    raft.handle_transfer_leader(request).await.map(drop)
 }
