@@ -54,6 +54,7 @@ pub use quorate::v1;
 pub mod calls;
 pub mod codec;
 pub mod convert;
+pub mod probe;
 pub mod queue;
 mod session_response;
 pub mod succession;

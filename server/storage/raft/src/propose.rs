@@ -37,6 +37,7 @@ use crate::fault::FaultCell;
 use crate::peers::Peers;
 use crate::routing::{Route, Routing};
 use crate::types::{Callback, LeaderId, Outcomes, Payload, Raft, TypeConfig};
+use crate::vigil::Evidence;
 
 /// What a command takes in a batch beside its own bytes: a tag and a length.
 const FRAMING: usize = 8;
@@ -74,6 +75,7 @@ impl Backlog {
 /// What a proposer stands on.
 pub(crate) struct Parts {
     pub(crate) backlog: Backlog,
+    pub(crate) evidence: Evidence,
     pub(crate) raft: Raft,
     /// For what has to wait.
     pub(crate) runtime: Handle,
@@ -426,6 +428,15 @@ impl Drop for Gathering {
 /// A place among the batches under way. When it is given up, the next batch takes it.
 struct Place {
     shared: Arc<Shared>,
+}
+
+impl Place {
+    /// Takes a place even if all are taken, for a batch that has given its own up.
+    fn extra(shared: &Arc<Shared>) -> Self {
+        shared.queue.lock().resume_batch();
+        let shared = Arc::clone(shared);
+        Self { shared }
+    }
 }
 
 impl Drop for Place {

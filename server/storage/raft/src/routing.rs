@@ -4,7 +4,7 @@ use openraft::ServerState;
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 
-use crate::types::TypeConfig;
+use crate::types::{TypeConfig, Vote};
 
 /// Where proposals go.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,6 +24,12 @@ pub(crate) struct Leader {
     pub(crate) id: u64,
     /// The term it leads.
     pub(crate) term: u64,
+}
+
+impl Leader {
+    pub(crate) fn vote(self) -> Vote {
+        Vote::new_committed(self.term, self.id)
+    }
 }
 
 impl Route {

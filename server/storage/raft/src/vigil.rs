@@ -8,6 +8,7 @@
 
 mod evidence;
 mod failover;
+mod silence;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep};
 
 pub(crate) use self::evidence::Evidence;
 pub(crate) use self::failover::Failover;
+pub(crate) use self::silence::Silence;
 use crate::config::Timing;
 use crate::leadership::is_sole_voter;
 use crate::types::Raft;
@@ -55,8 +57,12 @@ impl Contact {
         let _ = self.cut_off.subscribe().wait_for(|is| *is).await;
     }
 
+    fn last_heard(&self) -> Instant {
+        *self.last.lock()
+    }
+
     fn silence(&self) -> Duration {
-        self.last.lock().elapsed()
+        self.last_heard().elapsed()
     }
 
     /// Returns when nothing was heard for so long.

@@ -1,4 +1,4 @@
-//! A leader whose process dies is replaced at once, and one that works is not.
+//! A leader that dies or goes silent is replaced at once, and one that works is not.
 
 use std::time::Duration;
 
@@ -69,6 +69,86 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() -> Result<()> {
         firewall::hide_refusals_from(others[0]);
         world.kill(leader);
         writes_within(&mut world, 4 * SECOND, "a voter has no evidence")?;
+        world.judge()
+    })
+}
+
+#[test]
+fn a_silent_leader_is_replaced_before_the_election_timeout() -> Result<()> {
+    simulate("1", |seed| {
+        let mut world = found(seed)?;
+        for is_busy in [true, false] {
+            let (leader, _) = settle(&mut world)?;
+            world.shared.clients_work.set(is_busy);
+            world.pass(SECOND / 2)?;
+            world.isolate(leader);
+            let outage = world.until("another leads", |world| world.leader() != Some(leader))?;
+            world.shared.clients_work.set(true);
+            // Each member's client has lost a write or waits with one, and starts no other before that has ended.
+            let outage = outage + world.until_written()?;
+            trace(format_args!("written after {outage:?}"));
+            ensure!(outage < SECOND, "no write for {outage:?}");
+            world.pass(3 * SECOND)?;
+        }
+        world.judge()
+    })
+}
+
+#[test]
+#[ignore = "runs in `make simulation`"]
+fn a_working_leader_survives_pauses_distance_and_outages_of_the_whole_network() -> Result<()> {
+    simulate("0..2", |seed| {
+        let mut world = found(seed)?;
+        let (leader, _) = settle(&mut world)?;
+        let term = |world: &World| world.member(leader).and_then(|(node, _)| node.leads_in());
+        let first = term(&world);
+        let others = Vec::from_iter(world.ids().filter(|id| *id != leader));
+        let survives = |world: &mut World, lasts: Duration, fault: &str| {
+            others
+                .iter()
+                .for_each(|id| world.network.hold(host(leader), host(*id)));
+            world.pass(lasts)?;
+            others
+                .iter()
+                .for_each(|id| world.network.release(host(leader), host(*id)));
+            world.pass(2 * SECOND + up_to(100))?;
+            ensure!(term(world) == first, "the leader was deposed: {fault}");
+            Ok(())
+        };
+        let pairs = || {
+            others.iter().flat_map(|one| {
+                others
+                    .iter()
+                    .filter(move |other| one < *other)
+                    .map(move |other| (host(*one), host(*other)))
+            })
+        };
+
+        // The retransmissions on the leader's connections come last.
+        pairs().for_each(|(one, other)| world.network.hold(one, other));
+        others
+            .iter()
+            .for_each(|id| world.network.hold(host(leader), host(*id)));
+        world.pass(SECOND / 2)?;
+        pairs().for_each(|(one, other)| world.network.release(one, other));
+        survives(&mut world, SECOND / 5, "the whole network is out")?;
+
+        // The voters forget that delay.
+        world.pass(20 * SECOND)?;
+        world.pass(20 * SECOND)?;
+        survives(&mut world, SECOND / 5, "it pauses")?;
+
+        for id in &others {
+            world
+                .network
+                .set_link_latency(host(leader), host(*id), SECOND * 2 / 25);
+        }
+        world.pass(3 * SECOND)?;
+        survives(
+            &mut world,
+            SECOND / 4,
+            "it is far away, and a segment is sent again",
+        )?;
         world.judge()
     })
 }
@@ -148,7 +228,7 @@ fn a_working_leader_survives_resets_proxies_and_firewalls() -> Result<()> {
         }
         survives(
             &mut world,
-            SECOND / 2,
+            SECOND / 5,
             "its proxy is down, and its heartbeats are late",
         )?;
 

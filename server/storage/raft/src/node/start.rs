@@ -33,7 +33,7 @@ use crate::propose::{self, Backlog, Proposer};
 use crate::routing::Route;
 use crate::trim;
 use crate::types::{Membership, Raft};
-use crate::vigil::{self, Contact, Evidence, Failover};
+use crate::vigil::{self, Contact, Evidence, Failover, Silence};
 
 /// How long a single voter may take to elect itself. It needs a few writes to the log.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
@@ -145,9 +145,11 @@ pub(super) fn recover(
             lease_reads: config.lease_reads,
         };
         let barrier = Barrier::new(parts, Handle::current(), config.timing.answer);
+        let evidence = Evidence::default();
         let proposer = Proposer::new(
             propose::Parts {
                 backlog,
+                evidence: evidence.clone(),
                 raft: raft.clone(),
                 runtime: Handle::current(),
                 routing: routing.clone(),
@@ -194,7 +196,6 @@ pub(super) fn recover(
             contact.clone(),
             timing.clone(),
         ));
-        let evidence = Evidence::default();
         let failover = Failover {
             raft: raft.clone(),
             member_id: config.member_id,
@@ -202,6 +203,14 @@ pub(super) fn recover(
             peers: Arc::clone(&peers),
             contact: contact.clone(),
             evidence: evidence.clone(),
+            silence: Silence {
+                raft: raft.clone(),
+                member_id: config.member_id,
+                peers: Arc::clone(&peers),
+                contact: contact.clone(),
+                timing: timing.clone(),
+                times: Arc::default(),
+            },
             aside: aside.route(),
             timing: timing.clone(),
         };

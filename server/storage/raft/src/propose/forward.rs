@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::join_all;
 use quorate_proto::log::CommandBatch;
 use quorate_proto::v1::forward_outcome::Outcome as WireOutcome;
@@ -25,7 +26,7 @@ use crate::routing::{Leader, Route};
 use crate::types::Payload;
 use crate::{answering, encoding};
 
-/// How long a leader that was replaced may take to say what became of a batch.
+/// How long a leader that was replaced may take to say what became of a batch, unless it was silent.
 const LAST_WORD_WITHIN: Duration = Duration::from_millis(500);
 
 /// Sends a batch to the leader.
@@ -42,18 +43,32 @@ pub(super) fn submit(place: Place, leader: Leader, batch: Vec<Pending<Replier>>)
     let call = shared.parts.peers.call(leader.id, request);
     let runtime = shared.parts.runtime.clone();
     runtime.spawn(async move {
-        let mut routing = shared.parts.routing.clone();
-        let replaced = async {
+        let mut place = Some(place);
+        let replaced = || async {
+            let mut routing = shared.parts.routing.clone();
             let _ = routing.wait_for(|route| *route != Route::To(leader)).await;
+        };
+        let last_word = async {
+            replaced().await;
+            // The next batch goes to the next leader meanwhile.
+            place = None;
             tokio::time::sleep(LAST_WORD_WITHIN).await;
         };
+        let silent = shared
+            .parts
+            .evidence
+            .until_silent(leader)
+            .then(|()| replaced());
         let answer = tokio::select! {
+            biased;
             answer = call => answer,
-            () = replaced => Err(PeerError::unanswered("the leader changed")),
+            () = last_word => Err(PeerError::unanswered("the leader changed")),
+            () = silent => Err(PeerError::unanswered("the leader is silent")),
             () = tokio::time::sleep(shared.answer_within) => {
                 return answer_all(waiting, &ProposeError::Timeout);
             }
         };
+        let place = place.unwrap_or_else(|| Place::extra(&shared));
         answered(place, payload, waiting, answer).await;
     });
 }

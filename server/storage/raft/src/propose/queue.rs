@@ -198,6 +198,11 @@ impl<R> Queue<R> {
         self.in_flight = self.in_flight.saturating_sub(1);
     }
 
+    /// Counts a batch as in flight again, after its end.
+    pub(super) fn resume_batch(&mut self) {
+        self.in_flight += 1;
+    }
+
     pub(super) fn close(&mut self) {
         self.closed = true;
     }

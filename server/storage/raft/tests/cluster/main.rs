@@ -261,6 +261,26 @@ async fn a_write_whose_answer_is_lost_is_made_once_at_most() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_was_lost_with_the_old_leader_holds_up_no_other() {
+    let cluster = Cluster::found(3).await;
+    // The lost one fails half a second after the change, which a busy machine may need for the other.
+    for _ in 0..10 {
+        let leader = cluster.leader().await;
+        let follower = other_than(&cluster, leader);
+        let node = cluster.node(follower);
+        cluster.lose_batch_of(follower);
+        let mut lost = Box::pin(put(&node, "lost", b"1"));
+        assert!(futures::poll!(&mut lost).is_pending());
+        cluster.node(leader).start_transfer(follower).await;
+        let next = put(&node, "next", b"1").await;
+        if next.is_ok() && futures::poll!(&mut lost).is_pending() {
+            return assert!(matches!(lost.await, Err(ProposeError::LeaderChanged)));
+        }
+    }
+    panic!("each write has waited for the lost one");
+}
+
 /// A question that gets lost is asked again, and who comes meanwhile does not wait for it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_question_holds_up_no_read() {

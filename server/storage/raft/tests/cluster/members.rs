@@ -31,6 +31,8 @@ struct Network {
     cut: HashSet<(u64, u64)>,
     /// Members whose questions for a point to read at get lost without a word, and how many were.
     unheard: HashMap<u64, usize>,
+    /// Members whose next forwarded batch gets lost without a word.
+    loses_batch: HashSet<u64>,
     lines: HashMap<(u64, u64), mpsc::UnboundedSender<Sent>>,
     /// The terms in which snapshots were sent.
     snapshots: Vec<u64>,
@@ -70,6 +72,9 @@ impl Peers for Line {
                 && let Some(lost) = locked.unheard.get_mut(&self.from)
             {
                 *lost += 1;
+                return std::future::pending().boxed();
+            }
+            if matches!(request, PeerRequest::Forward(_)) && locked.loses_batch.remove(&self.from) {
                 return std::future::pending().boxed();
             }
             if locked.cut.contains(&(self.from, id)) || !locked.nodes.contains_key(&id) {
@@ -308,6 +313,11 @@ impl Cluster {
     /// Loses a member's questions for a point to read at from now on; nobody is told.
     pub(crate) fn lose_reads_of(&self, id: u64) {
         self.network.lock().unheard.insert(id, 0);
+    }
+
+    /// Loses the next batch that a member forwards; nobody is told.
+    pub(crate) fn lose_batch_of(&self, id: u64) {
+        self.network.lock().loses_batch.insert(id);
     }
 
     /// How many were lost.
