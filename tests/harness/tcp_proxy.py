@@ -16,8 +16,9 @@ def connect(address):
 
 @contextlib.contextmanager
 def proxy(target, address="127.0.0.1:0", *, on_data=lambda _: None, close=socket.socket.close):
-    """Yields an address that leads to `target`. `on_data` gets the bytes of each read before they are forwarded.
+    """Yields an address that leads to `target`, which may be a function that is called for each connection.
 
+    `on_data` gets the bytes of each read before they are forwarded.
     On exit, the proxy stops listening, and then calls `close` on both sockets of each connection.
     """
     host, port = address.split(":")
@@ -26,7 +27,7 @@ def proxy(target, address="127.0.0.1:0", *, on_data=lambda _: None, close=socket
     def accept():
         near = listener.accept()[0]
         try:
-            far = connect(target)
+            far = connect(target() if callable(target) else target)
         except ConnectionError:
             near.close()
             return

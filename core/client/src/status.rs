@@ -11,6 +11,7 @@ use crate::Client;
 use crate::driver::call::{closed, timed};
 use crate::driver::channel::Channel;
 use crate::driver::installation::FOREIGN;
+use crate::driver::silence::SILENT;
 use crate::engine::promotion::Site;
 use crate::error::{Failure, Operation};
 
@@ -77,7 +78,12 @@ impl Client {
                 requests.push(async move {
                     let result = async {
                         match self.status_of(&address, channel).await {
-                            Err(error) if error.message().contains(FOREIGN) => {
+                            // Each server reports for itself, however slowly.
+                            Err(error)
+                                if [FOREIGN, SILENT]
+                                    .iter()
+                                    .any(|cause| error.message().contains(cause)) =>
+                            {
                                 self.status_of(&address, servers.unchecked(server)).await
                             }
                             result => result,

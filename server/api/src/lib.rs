@@ -6,7 +6,7 @@
 //! - `caller`: the sender of a request; `forwarded`: what an edge node adds to one;
 //! - `budget`: the bound on unsent responses;
 //! - `grpc*`, `gzip`, `request_body`, `websocket`, `http`: shared parts of the protocols;
-//! - `listening`, `connection_limit`: sockets; `request_metrics`, `sheet`: metrics.
+//! - `listening`, `connection_limit`: sockets; `probes`: how often clients check theirs; `request_metrics`, `sheet`: metrics.
 
 #![allow(missing_docs, reason = "only the server's own crates use this one")]
 
@@ -22,6 +22,7 @@ pub mod grpc_timeout;
 mod gzip;
 pub mod http;
 pub mod listening;
+pub mod probes;
 pub mod request_body;
 pub mod request_metrics;
 mod router;

@@ -295,6 +295,7 @@ impl Calls {
         loop {
             let time = self.attempt_time(deadline, repeat);
             let outcome = {
+                let _awaiting = connection.awaiting();
                 let mut first = pin!(attempt(Arc::clone(&connection), time));
                 let interval = leader_check::interval(time);
                 match tokio::time::timeout(interval, &mut first).await {

@@ -25,6 +25,7 @@ use tonic::codegen::Service;
 use super::dialer::{Certificate, Dialer};
 use super::login::{Login, Token};
 use super::now;
+use super::silence::Awaiting;
 use super::transport::Transport;
 use crate::error::{Failure, denial};
 
@@ -160,6 +161,11 @@ impl Channel {
     #[must_use]
     pub fn denial(&self) -> Option<Error> {
         self.link.denial.lock().clone()
+    }
+
+    /// Has the connection watched for silence, until the result is dropped.
+    pub(crate) fn awaiting(&self) -> Awaiting {
+        self.link.transport.awaiting()
     }
 
     pub(super) fn address(&self) -> &str {

@@ -21,6 +21,7 @@ use super::channel::Channel;
 use super::cluster::{Cluster, HasHeader, or_without_keys, revision_request};
 use super::leader_check::LeaderCheck;
 use super::multiplex::{LARGEST_CALL, Multiplex};
+use super::silence::Awaiting;
 
 /// An answer that may have more keys than this would hold up those behind it.
 const FEW_KEYS: i64 = 16;
@@ -47,6 +48,11 @@ impl Connection {
     /// For any call or stream of gRPC's.
     pub(crate) fn channel(&self) -> Channel {
         self.channel.clone()
+    }
+
+    /// See [`Channel::awaiting`].
+    pub(super) fn awaiting(&self) -> Awaiting {
+        self.channel.awaiting()
     }
 
     /// Whether the server has a leader; `None` if that cannot be found out.

@@ -16,6 +16,7 @@ use super::channel::{Channel, StreamLogin};
 use super::cluster::HasHeader;
 use super::now;
 use super::servers::{ServerId, Servers};
+use super::silence::Awaiting;
 use super::sites::Sites;
 use super::tls_outage::TlsOutage;
 use crate::error::{Failure, Reach};
@@ -61,6 +62,7 @@ enum State<O, I> {
         outbound: mpsc::UnboundedSender<O>,
         inbound: Inbound<I>,
         login: StreamLogin,
+        _awaiting: Awaiting,
         answered: bool,
         /// Cancelled when the stream's cluster is replaced; no response is passed on after that.
         replaced: CancellationToken,
@@ -173,7 +175,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                 let (outbound, receiver) = mpsc::unbounded_channel();
                 let (for_stream, login) = channel.for_stream();
                 let inbound = (self.start)(for_stream, UnboundedReceiverStream::new(receiver));
-                let cluster = servers.cluster();
+                let (cluster, _awaiting) = (servers.cluster(), channel.awaiting());
                 let replaced = cluster.replaced();
                 let inbound = Arc::clone(cluster).observe_stream(channel, inbound);
                 self.state = State::Open {
@@ -182,6 +184,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                     outbound,
                     inbound,
                     login,
+                    _awaiting,
                     answered: false,
                     replaced,
                 };

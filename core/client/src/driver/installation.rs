@@ -73,9 +73,19 @@ impl Installation {
 
     /// A connection that the client may use.
     pub(super) async fn connect(self: Arc<Self>, target: Arc<Target>) -> Result<Socket, Status> {
-        let mut socket = target.connect().await?;
+        let socket = target.connect().await?;
+        self.check(target, socket).await
+    }
+
+    /// The same, starting with a new connection to `target`.
+    pub(super) async fn check(
+        self: Arc<Self>,
+        target: Arc<Target>,
+        mut socket: Socket,
+    ) -> Result<Socket, Status> {
         for _ in 0..REDIALS {
             if socket
+                .server
                 .cluster
                 .is_some_and(|one| self.known.lock().is_foreign(one))
                 && let Ok(Ok(next)) = timeout(self.report_timeout, target.connect()).await
@@ -84,6 +94,7 @@ impl Installation {
             }
         }
         let Some(cluster) = socket
+            .server
             .cluster
             .filter(|one| !self.known.lock().accepts(*one))
         else {
@@ -170,7 +181,7 @@ impl Installation {
             // The task outlives an early decision, because servers count an abandoned handshake as a failure.
             pending.push(tokio::spawn(async move {
                 let socket = timeout(limit, target.connect()).await.ok()?.ok()?;
-                Some((report(socket.cluster?, is_endpoint), socket))
+                Some((report(socket.server.cluster?, is_endpoint), socket))
             }));
         }
         while !self.known.lock().is_conclusive(&reports) {

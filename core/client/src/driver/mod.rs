@@ -23,6 +23,7 @@ pub(crate) mod protocol;
 pub(crate) mod reachability;
 pub(crate) mod servers;
 pub(crate) mod session;
+pub(crate) mod silence;
 pub(crate) mod sites;
 mod socket;
 pub(crate) mod tls_outage;

@@ -4,7 +4,7 @@
 //! addresses. Calls and streams on the old connection continue, and it closes with the last of them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use antidote::{Mutex, RwLock};
@@ -26,7 +26,8 @@ use super::dialer::{self, Dialer};
 use super::installation::Installation;
 use super::now;
 use super::reachability::Reachability;
-use super::socket::Target;
+use super::silence::Monitor;
+use super::socket::{Socket, Target};
 use super::transport::Transport;
 use crate::builder::Options;
 pub(crate) use crate::engine::servers::ServerId;
@@ -52,6 +53,10 @@ pub(crate) struct Servers {
     shared: Arc<Shared>,
 }
 
+/// The servers, for the tasks of their own connections.
+#[derive(Clone, Debug, Default)]
+pub(super) struct WeakServers(Arc<OnceLock<Weak<Shared>>>);
+
 #[derive(Debug)]
 struct Shared {
     set: Mutex<ServerSet>,
@@ -69,6 +74,7 @@ struct Shared {
 struct Server {
     target: Arc<Target>,
     installation: Arc<Installation>,
+    servers: WeakServers,
     dialer: Dialer,
     cluster: Arc<Cluster>,
     current: Mutex<Option<Current>>,
@@ -87,6 +93,7 @@ struct Current {
 struct Dialling {
     dialer: Dialer,
     installation: Arc<Installation>,
+    servers: WeakServers,
     client_name: String,
     connect_timeout: Duration,
     cluster: Arc<Cluster>,
@@ -115,6 +122,7 @@ impl Servers {
         let dialling = Dialling {
             installation: Arc::new(installation),
             dialer,
+            servers: WeakServers::default(),
             client_name: options.client_name.clone(),
             connect_timeout: options.connect_timeout,
             cluster: Arc::default(),
@@ -126,17 +134,21 @@ impl Servers {
             .collect::<Result<Vec<_>, _>>()?;
         let targets = servers.iter().map(|server| server.target.clone());
         dialling.installation.set_targets(targets.collect());
-        Ok(Self {
-            shared: Arc::new(Shared {
-                set: Mutex::new(ServerSet::new(servers.len(), rng)),
-                given: servers.len(),
-                servers: RwLock::new(servers),
-                options: dialling,
-                recovered: Notify::new(),
-                reachability,
-                counters,
-            }),
-        })
+        let shared = Arc::new(Shared {
+            set: Mutex::new(ServerSet::new(servers.len(), rng)),
+            given: servers.len(),
+            servers: RwLock::new(servers),
+            options: dialling,
+            recovered: Notify::new(),
+            reachability,
+            counters,
+        });
+        shared
+            .options
+            .servers
+            .0
+            .get_or_init(|| Arc::downgrade(&shared));
+        Ok(Self { shared })
     }
 
     /// The server to use now, for a first attempt on somebody's behalf: never waits. Must be called
@@ -310,7 +322,7 @@ impl Servers {
             return None;
         }
         let server = self.id(than.index);
-        let new = self.shared.servers.read()[server.index].connect(server);
+        let new = self.shared.servers.read()[server.index].connect(server, None);
         if self.member_at(&new.connection).await? == member_id {
             return None;
         }
@@ -456,6 +468,48 @@ impl Servers {
     }
 }
 
+impl WeakServers {
+    fn upgrade(&self) -> Option<Servers> {
+        let shared = self.0.get()?.upgrade()?;
+        Some(Servers { shared })
+    }
+
+    /// The other addresses, in the order in which the client would try them.
+    pub(super) fn others(&self, than: &Arc<Target>) -> Vec<Arc<Target>> {
+        let Some(Servers { shared }) = self.upgrade() else {
+            return Vec::new();
+        };
+        let servers = shared.servers.read();
+        let order = shared.set.lock().candidates(now());
+        let targets = order.into_iter().map(|index| servers[index].target.clone());
+        targets.filter(|other| !Arc::ptr_eq(other, than)).collect()
+    }
+
+    /// Leaves a silent server for `socket`, a new connection to `other`. The two addresses may be the same.
+    pub(super) fn replace_silent(&self, silent: &Arc<Target>, other: &Arc<Target>, socket: Socket) {
+        let Some(Servers { shared }) = self.upgrade() else {
+            return;
+        };
+        tracing::info!(
+            server = silent.address,
+            next = other.address,
+            "server is silent; moving"
+        );
+        count(&shared.counters.server_failures);
+        let servers = shared.servers.read();
+        let index = |target| {
+            servers
+                .iter()
+                .position(|one| Arc::ptr_eq(&one.target, target))
+        };
+        if let (Some(silent), Some(other)) = (index(silent), index(other)) {
+            let server = shared.set.lock().replace_silent(silent, other, now());
+            *servers[other].current.lock() = Some(servers[other].connect(server, Some(socket)));
+            shared.recovered.notify_waiters();
+        }
+    }
+}
+
 fn find(servers: &[Server], addresses: &[String]) -> Option<usize> {
     servers
         .iter()
@@ -501,6 +555,7 @@ impl Server {
         Ok(Self {
             target: Arc::new(target),
             installation: options.installation.clone(),
+            servers: options.servers.clone(),
             dialer: options.dialer.clone(),
             cluster: options.cluster.clone(),
             current: Mutex::default(),
@@ -514,16 +569,18 @@ impl Server {
             current.opened_for.use_count < server.use_count
                 && current.opened_at + MIN_CONNECTION_AGE <= now()
         });
-        let current = current.get_or_insert_with(|| self.connect(server));
+        let current = current.get_or_insert_with(|| self.connect(server, None));
         current.connection.clone()
     }
 
-    fn connect(&self, server: ServerId) -> Current {
-        let transport = Transport::Checked {
+    fn connect(&self, server: ServerId, socket: Option<Socket>) -> Current {
+        let monitor = Monitor {
             target: self.target.clone(),
             installation: self.installation.clone(),
-            current: Mutex::default(),
+            servers: self.servers.clone(),
+            awaiting: Weak::new(),
         };
+        let transport = Transport::checked(monitor, socket);
         let channel = Channel::new(transport, &self.target.address, self.dialer.clone());
         Current {
             connection: Arc::new(Connection::new(channel, self.cluster.clone())),

@@ -2,17 +2,15 @@
 //!
 //! tonic's channels reconnect unnoticed, and the address may then lead to another cluster. This channel connects once.
 
-use std::error::Error as _;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use quorate_proto::succession::edge_identity;
-use quorate_proto::v1::edges_client::EdgesClient;
-use quorate_proto::v1::{ClusterIdentity, DescribeClusterRequest};
+use quorate_proto::probe::{self, Description};
 use quorate_tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
@@ -21,6 +19,7 @@ use tonic::codegen::Service;
 use tonic::transport::{Channel, Endpoint};
 
 use super::connector::{BoxError, Connector};
+use super::silence::Traffic;
 use crate::error::{Failure, Reach, root_cause};
 
 /// An address, and the means to connect to it.
@@ -34,8 +33,8 @@ pub(super) struct Target {
 #[derive(Clone, Debug)]
 pub(super) struct Socket {
     pub(super) channel: Channel,
-    /// `None` if the server does not report it, like etcd.
-    pub(super) cluster: Option<ClusterIdentity>,
+    pub(super) server: Description,
+    pub(super) traffic: Arc<Traffic>,
     /// Cancelled when the connection has closed. Cancelling it breaks the connection.
     pub(super) closed: CancellationToken,
     /// Cancelled when the connection takes no new requests. After a GOAWAY, its streams still continue.
@@ -46,24 +45,23 @@ impl Target {
     /// Connects, and sends no credentials but the client's certificate.
     pub(super) async fn connect(&self) -> Result<Socket, Status> {
         let closed = CancellationToken::new();
-        let spent = closed.child_token();
+        let (spent, traffic) = (closed.child_token(), Arc::new(Traffic::new()));
         let channel = self.endpoint.connect_with_connector_lazy(ConnectOnce {
             connector: Some(self.connector.clone()),
             closed: closed.clone(),
             spent: spent.clone(),
+            traffic: traffic.clone(),
         });
-        let mut server = EdgesClient::new(channel.clone());
-        let cluster = match server.describe_cluster(DescribeClusterRequest {}).await {
-            Ok(response) => Some(response.into_inner()),
-            Err(status) if status.source().is_none() => edge_identity(&status),
-            Err(status) if Failure::from_status(&status).reach == Reach::NotTaken => {
-                return Err(status);
+        let server = probe::send(channel.clone()).await.map_err(|status| {
+            match Failure::from_status(&status).reach {
+                Reach::NotTaken => status,
+                _ => not_connected(root_cause(&status)),
             }
-            Err(status) => return Err(not_connected(root_cause(&status))),
-        };
+        })?;
         Ok(Socket {
             channel,
-            cluster,
+            server,
+            traffic,
             closed,
             spent,
         })
@@ -79,6 +77,7 @@ struct ConnectOnce {
     connector: Option<Connector>,
     closed: CancellationToken,
     spent: CancellationToken,
+    traffic: Arc<Traffic>,
 }
 
 impl Service<Uri> for ConnectOnce {
@@ -97,10 +96,12 @@ impl Service<Uri> for ConnectOnce {
             return Box::pin(async { Err("the server closed the connection".into()) });
         };
         let (connecting, closed) = (connector.call(uri), self.closed.clone());
+        let traffic = self.traffic.clone();
         Box::pin(async move {
             Ok(TokioIo::new(Breakable {
                 stream: connecting.await?.into_inner(),
                 broken: Box::pin(closed.clone().cancelled_owned()),
+                traffic,
                 _closed: closed.drop_guard(),
             }))
         })
@@ -111,6 +112,7 @@ impl Service<Uri> for ConnectOnce {
 struct Breakable {
     stream: Stream,
     broken: Pin<Box<WaitForCancellationFutureOwned>>,
+    traffic: Arc<Traffic>,
     _closed: DropGuard,
 }
 
@@ -122,7 +124,10 @@ impl AsyncRead for Breakable {
     ) -> Poll<io::Result<()>> {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_pending() && self.broken.as_mut().poll(context).is_ready() {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            return Poll::Ready(Err(self.traffic.abort_error()));
+        }
+        if read.is_ready() {
+            self.traffic.note_read();
         }
         read
     }
@@ -134,6 +139,7 @@ impl AsyncWrite for Breakable {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.traffic.note_write();
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -142,6 +148,7 @@ impl AsyncWrite for Breakable {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.traffic.note_write();
         Pin::new(&mut self.stream).poll_write_vectored(context, slices)
     }
 

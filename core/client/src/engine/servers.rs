@@ -14,6 +14,9 @@ use super::backoff::Backoff;
 /// How long a rejection counts against a server that has not been tried since.
 const REJECTION_COUNTS_FOR: Duration = Duration::from_secs(60);
 
+/// How long a silent server is avoided, even if all others fail. They do so for a moment if it was their leader.
+const SILENCE_COUNTS_FOR: Duration = Duration::from_secs(2);
+
 /// One use of a server: which one, and since which of its failures. A failure that many calls
 /// notice at once counts once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,13 +54,20 @@ struct Server {
     quarantined_until: Option<Instant>,
     /// Asked for by the server; survives when quarantines are lifted.
     asked_until: Option<Instant>,
+    /// Survives when quarantines are lifted.
+    silent_until: Option<Instant>,
     rejected_at: Option<Instant>,
 }
 
 impl Server {
     fn is_usable(&self, now: Instant) -> bool {
-        self.quarantined_until.is_none_or(|until| until <= now)
-            && self.asked_until.is_none_or(|until| until <= now)
+        self.free_at().is_none_or(|until| until <= now)
+    }
+
+    fn free_at(&self) -> Option<Instant> {
+        self.quarantined_until
+            .max(self.asked_until)
+            .max(self.silent_until)
     }
 }
 
@@ -113,7 +123,25 @@ impl ServerSet {
         if let Some(place) = self.order.iter().position(|other| *other == index) {
             self.current = place;
             self.servers[index].quarantined_until = None;
+            self.servers[index].silent_until = None;
         }
+    }
+
+    /// The indexes of those in use: from the current one on, and those that have to wait last.
+    pub(crate) fn candidates(&self, now: Instant) -> Vec<usize> {
+        let mut order = self.order.clone();
+        order.rotate_left(self.current);
+        order.sort_by_key(|index| !self.servers[*index].is_usable(now));
+        order
+    }
+
+    /// Goes on with `other`, which has just responded while `silent` has not. The two may be one address.
+    pub(crate) fn replace_silent(&mut self, silent: usize, other: usize, now: Instant) -> ServerId {
+        self.servers[silent].use_count += 1;
+        self.servers[silent].silent_until = Some(now + SILENCE_COUNTS_FOR);
+        self.prefer(other);
+        self.pause_until = None;
+        self.id(other)
     }
 
     /// The server to use next.
@@ -128,14 +156,15 @@ impl ServerSet {
             }
         }
         // All asked for a pause, or some did and the rest is in quarantine: the first to be free.
-        let free_at = |server: &Server| server.quarantined_until.max(server.asked_until);
         let index = self
             .order
             .iter()
             .copied()
-            .min_by_key(|&index| free_at(&self.servers[index]))
+            .min_by_key(|&index| self.servers[index].free_at())
             .unwrap_or(0);
-        let not_before = free_at(&self.servers[index]).map_or(pause, |until| until.max(pause));
+        let not_before = self.servers[index]
+            .free_at()
+            .map_or(pause, |until| until.max(pause));
         self.choice(index, not_before)
     }
 

@@ -31,7 +31,7 @@ use quorate_proto::succession::with_edge_identity;
 use quorate_server_api::caller::FORWARDED_BY_EDGE;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::request_body::RequestBody;
-use quorate_server_api::{BrowserPolicy, Scope, forwarded};
+use quorate_server_api::{BrowserPolicy, Scope, forwarded, probes};
 use quorate_server_base::service_error::{ServiceError, from_code, nothing_done, server_stopped};
 use quorate_server_node::auth::Auth;
 use quorate_server_node::edge::documents::Copies;
@@ -89,7 +89,7 @@ impl Forwarder {
             port,
             is_read_only: node.is_read_only,
             stopping: node.edge.stopping.clone(),
-            pool: Pool::new(node.link.tls.clone()),
+            pool: Pool::new(Arc::clone(&node.link)),
             watches: Hubs::default(),
             renewals: Hubs::default(),
             documents: Arc::clone(&node.edge.documents),
@@ -106,7 +106,9 @@ impl Forwarder {
                 // An edge node without a member must not keep SDKs with an installation that may be gone.
                 Err(error) if head.uri.path() == DESCRIBE && self.link.connection().is_some() => {
                     let cluster = self.directory.learned().cluster;
-                    return Ok(with_edge_identity(error.into(), cluster).into_http());
+                    let mut status = with_edge_identity(error.into(), cluster);
+                    probes::advise(status.metadata_mut());
+                    return Ok(status.into_http());
                 }
                 admitted => admitted?,
             }

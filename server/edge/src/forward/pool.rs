@@ -9,18 +9,20 @@ use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use quorate_server_base::dial::{Outgoing, connect};
+use quorate_server_base::dial::connect;
 use quorate_server_base::peer_client::CONNECT_WITHIN;
 use quorate_server_base::revocation::Revocable;
 use quorate_server_base::service_error::{ServiceError, nothing_done};
 use quorate_tls::Stream;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
-/// A member that hangs is noticed after this ping interval plus the ping's timeout.
+use crate::node::link::Link;
+
+/// A connection that hangs while the upstream responds is noticed after this ping interval plus the ping's timeout.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// These bound what is buffered for a client that does not read. h2 takes a lower ratio for a flood of small messages.
@@ -31,7 +33,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_IDLE: usize = 256;
 
 pub(super) struct Pool {
-    tls: watch::Receiver<Outgoing>,
+    link: Arc<Link>,
     /// The connections in use, keyed by the number of the client's connection.
     leased: Mutex<HashMap<usize, Weak<Lease>>>,
     idle: Mutex<Vec<(Instant, Connection)>>,
@@ -53,10 +55,20 @@ pub(super) struct Lease {
     connection: OnceCell<Result<Connection, ServiceError>>,
 }
 
+/// Runs the tasks of a connection, which own its socket, until the token is cancelled.
+#[derive(Clone)]
+struct Until(CancellationToken);
+
+impl<F: Future<Output: Send> + Send + 'static> hyper::rt::Executor<F> for Until {
+    fn execute(&self, task: F) {
+        tokio::spawn(self.0.clone().run_until_cancelled_owned(task));
+    }
+}
+
 impl Pool {
-    pub(super) fn new(tls: watch::Receiver<Outgoing>) -> Arc<Self> {
+    pub(super) fn new(link: Arc<Link>) -> Arc<Self> {
         Arc::new(Self {
-            tls,
+            link,
             leased: Mutex::default(),
             idle: Mutex::default(),
         })
@@ -86,8 +98,16 @@ impl Pool {
     }
 
     async fn connect(self: &Arc<Self>, url: &str) -> Result<Connection, ServiceError> {
-        let socket = self.socket(url).await?;
-        let mut builder = Builder::new(TokioExecutor::new());
+        let silent = self
+            .link
+            .silent
+            .lock()
+            .entry(url.to_owned())
+            .or_default()
+            .clone();
+        let socket = silent.run_until_cancelled(self.socket(url)).await;
+        let socket = socket.ok_or_else(|| not_connected("it has gone silent"))??;
+        let mut builder = Builder::new(Until(silent));
         builder
             .timer(TokioTimer::new())
             .keep_alive_interval(KEEPALIVE_INTERVAL)
@@ -117,7 +137,7 @@ impl Pool {
 
     /// Opens a socket to a member. A tonic channel would replace the client's host and user agent, and has no HTTP/1.
     async fn socket(&self, url: &str) -> Result<TokioIo<Revocable<Stream>>, ServiceError> {
-        let tls = self.tls.borrow().clone();
+        let tls = self.link.tls.borrow().clone();
         let opened = tokio::time::timeout(CONNECT_WITHIN, Box::pin(connect(url, tls))).await;
         let opened = opened.map_err(not_connected)?;
         Ok(TokioIo::new(opened.map_err(not_connected)?))

@@ -98,6 +98,8 @@ fn run(
                             progressed_at = Instant::now();
                             drop(in_flight.pop_front().map(|one| one.1.send(Ok(response))));
                         }
+                        // The stream to a silent member is broken after the move.
+                        _ if upstream.has_changed().is_ok_and(|has| has) && link.connection().is_some() => continue 'streams,
                         None => break closed(),
                         Some(Err(status)) => break status,
                     },

@@ -15,6 +15,7 @@ use quorate_server_base::dial::readable;
 use quorate_server_base::failure::{Exit, Failure};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, Streaming};
 
 use super::connection::{Connection, Opened};
@@ -22,6 +23,7 @@ use super::dialer::{Dialer, Known};
 use super::directory::Directory;
 use super::governance::Governance;
 use super::replica::Replica;
+use super::silence;
 
 const MIN_RETRY: Duration = Duration::from_millis(100);
 const MAX_RETRY: Duration = Duration::from_secs(2);
@@ -97,10 +99,13 @@ pub(super) async fn follow(
     outlook: watch::Receiver<EdgeOutlook>,
     mut opened: Opened,
 ) -> Result<Infallible, Failure> {
+    let mut abandoned = None;
     loop {
         let (connection, messages) = opened;
         tracing::info!(url = connection.url, "connected to a member");
         replica.link.current.send_replace(Some(connection.clone()));
+        // Only now, so that whatever was forwarded there finds the next member.
+        abandoned.take().inspect(CancellationToken::cancel);
         dialer.directory.learn(&connection.status, &connection.url);
         replica.connected(connection.status.clone());
         let (registry, status) = (replica.registry.clone(), replica.status.subscribe());
@@ -110,6 +115,11 @@ pub(super) async fn follow(
             never = governance.report(&connection) => match never {},
             never = report_load(&connection, &registry) => match never {},
             never = report_outlook(&connection, outlook.clone()) => match never {},
+            other = silence::replace(&dialer, &connection, status.clone(), catalog_version) => {
+                tracing::warn!(url = connection.url, "the member has gone silent");
+                abandoned = replica.link.silent.lock().remove(&connection.url);
+                Ok(other)
+            }
             better = find_better(&dialer, &connection.url, status, catalog_version) => Ok(better),
         };
         connection.outbox.close();

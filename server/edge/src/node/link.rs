@@ -15,6 +15,7 @@ use quorate_server_node::auth::Verifier;
 use quorate_types::ErrorCode;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use super::connection::Connection;
 
@@ -40,6 +41,8 @@ pub(crate) struct Link {
     pub(super) identifying: Semaphore,
     /// Signals that the upstream does not respond to lease renewals.
     pub(crate) stalled: Notify,
+    /// By URL: cancelled and removed when the member there has gone silent, which breaks the connections to it.
+    pub(crate) silent: Mutex<HashMap<String, CancellationToken>>,
     /// Each user's tickets, oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
 }

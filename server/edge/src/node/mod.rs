@@ -1,7 +1,7 @@
 //! An edge node's side of the stream to its upstream member.
 //!
 //! - `connection`: one stream; `dialer`: which member it goes to; `link`: the current one, for all parts;
-//! - `follow`: reads it, and reconnects; `replica`: the state that arrives on it;
+//! - `follow`: reads it, and reconnects; `silence`: a member that hangs; `replica`: the state that arrives on it;
 //! - `directory`: its cluster's identity and addresses; `scout`: which cluster replaces that;
 //! - `governance`: its clients' reports, and the decisions for them.
 
@@ -14,6 +14,7 @@ mod governance;
 pub(crate) mod link;
 mod replica;
 pub mod scout;
+mod silence;
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -96,6 +97,7 @@ impl EdgeNode {
             lost_at: Mutex::new(tokio::time::Instant::now()),
             identifying: tokio::sync::Semaphore::new(link::MAX_IDENTIFYING),
             stalled: tokio::sync::Notify::new(),
+            silent: Mutex::default(),
             tickets: Mutex::default(),
         });
         let dialer = Dialer {

@@ -130,7 +130,9 @@ impl Edges for Upstream {
         &self,
         _: Request<DescribeClusterRequest>,
     ) -> Result<Response<ClusterIdentity>, Status> {
-        Ok(Response::new(self.identity()))
+        let mut response = Response::new(self.identity());
+        quorate_server_api::probes::advise(response.metadata_mut());
+        Ok(response)
     }
 
     async fn list(&self, request: Request<ListEdgesRequest>) -> Result<Response<EdgeList>, Status> {

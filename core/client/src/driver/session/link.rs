@@ -17,6 +17,7 @@ use tonic::Status;
 use crate::driver::call::MAX_ANSWER;
 use crate::driver::channel::{Channel, StreamLogin};
 use crate::driver::servers::{ServerId, Servers};
+use crate::driver::silence::Awaiting;
 
 /// Messages that may wait for HTTP/2 to take them. What else is to be said waits in the engine,
 /// where newer replaces older.
@@ -36,6 +37,7 @@ pub(super) enum Link {
     Open {
         server: ServerId,
         login: StreamLogin,
+        _awaiting: Awaiting,
         outgoing: mpsc::Sender<v1::SessionRequest>,
         incoming: BoxStream<'static, Result<v1::SessionResponse, Status>>,
     },
@@ -70,6 +72,7 @@ impl Link {
 
     fn open(server: ServerId, channel: Channel) -> Self {
         let (outgoing, requests) = mpsc::channel(ROOM);
+        let _awaiting = channel.awaiting();
         let (channel, login) = channel.for_stream();
         let mut client = RegistryClient::new(channel).max_decoding_message_size(MAX_ANSWER);
         let call = async move {
@@ -79,6 +82,7 @@ impl Link {
         Self::Open {
             server,
             login,
+            _awaiting,
             outgoing,
             incoming: futures::stream::once(call).try_flatten().boxed(),
         }
