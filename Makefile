@@ -9,7 +9,7 @@ $(error make cannot build in "$(CURDIR)"; move the checkout to a path without sp
 endif
 
 # The cargo profile: `dev` builds quickly, `release` is for measurements.
-PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-calls bench-console bench-embedding bench-hedging bench-huge bench-load bench-partitions bench-queues,$(MAKECMDGOALS)),release,dev)
+PROFILE ?= $(if $(filter bench bench-aged bench-availability bench-bridge bench-calls bench-console bench-embedding bench-failover bench-hedging bench-huge bench-load bench-partitions bench-queues,$(MAKECMDGOALS)),release,dev)
 TARGET := target/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
 
 # Cargo resolves features per package selection, and recompiles a dependency whose features differ. These five

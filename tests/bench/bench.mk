@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding hedging huge load page partitions queues) bench page-install page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding failover hedging huge load page partitions queues) bench page-install page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -39,6 +39,11 @@ bench-huge:
 INSTALLATION := PYTHONPATH=$(CURDIR)/tests/harness:$(CURDIR)/tests/frontends $(CURDIR)/$(VENV_PYTHON) tests/installation
 bench-availability: server python
 	QUORATE_BINARY=$(abspath $(QUORATE)) $(INSTALLATION)/availability.py
+
+# FAILOVER has more arguments for the runner, such as --only programs --rounds 3.
+bench-failover: $(filter target/etcd-%,$(ETCD)) $(if $(filter file,$(origin QUORATE)),server) python
+	QUORATE_BINARY=$(abspath $(QUORATE)) QUORATE_ETCD_DIR=$(abspath $(dir $(ETCD))) TMPDIR=$${TMPDIR:-$(CURDIR)/target} \
+		PYTHONPATH=$(CURDIR)/tests/harness:$(CURDIR)/tests/installation $(VENV_PYTHON) tests/bench/failover.py $(FAILOVER)
 
 bench-console: chromium server $(VENV)/created
 	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=tests/harness:tests/etcd $(VENV_PYTHON) tests/console/page_load.py

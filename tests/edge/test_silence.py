@@ -26,7 +26,7 @@ def moves(caplog):
 
 @contextlib.contextmanager
 def waiting(client, other):
-    """The client waits for a lock, a key and a service. At the end `other` provides them, and the client must see each."""
+    """The client waits for a lock, a key and a service, and must see each when `other` provides it at the end."""
     with ThreadPoolExecutor(1) as pool, client.watch("key") as watch:
         held, waiter = other.lock("lock").acquire(), pool.submit(client.lock("lock").acquire)
         until("the waiter is in line", lambda: other.range("lock/").count == 2)
@@ -65,16 +65,18 @@ def test_clients_leave_a_silent_member(servers, caplog, addresses):
         assert writer.get("plain") is None
 
 
-def test_a_new_clients_write_passes_a_silent_member(servers):
+def test_a_new_clients_write_passes_a_silent_member(servers, caplog):
+    def has_moved():
+        with connect(f"{first.client},{second.client}") as client:
+            client.put("key", "value")
+        return moves(caplog)
+
+    caplog.set_level(logging.INFO, logger="quorate")
     first, second, _ = servers.cluster("serve", 3, *FLAGS)
     first.pause()
     with connect(second.client) as other:
         other.get("key")
-    with contextlib.ExitStack() as stack, ThreadPoolExecutor(10) as pool:
-        # Each picks its first address at random.
-        clients = [stack.enter_context(connect(f"{first.client},{second.client}")) for _ in range(10)]
-        for put in [pool.submit(client.put, "key", "value") for client in clients]:
-            put.result(TIMEOUT)
+    until("a client has tried the silent member first", has_moved)
 
 
 def test_a_write_outlasts_the_pause_of_its_only_server(servers):

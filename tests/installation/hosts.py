@@ -93,9 +93,10 @@ class Hosts:
         self.enter(OPERATOR)
         return made
 
-    def cut(self, host, others=ADDRESSES, loss=1):
+    def cut(self, host, others=ADDRESSES, loss=1, delay=0):
         for other in others:
-            print(f"{host} {other} {loss} 0\n{other} {host} {loss} 0", file=self.router.stdin, flush=True)
+            for pair in (host, other), (other, host):
+                print(*pair, loss, delay, file=self.router.stdin, flush=True)
 
     @contextlib.contextmanager
     def firewall(self, host: str, direction: str, port: int, how: str) -> Iterator[None]:

@@ -1,6 +1,7 @@
 """Runs three members and programs of the Python SDK under a fault every minute, and reports what the programs saw.
 
-The interpreter needs the SDK and requests. Each member has a network namespace, behind the chaos test's router.
+The interpreter needs the SDK and requests. Each member has a network namespace, behind the chaos test's router,
+and so do the programs of each number.
 Variables: QUORATE_BINARY, SEED, SOAK_SECONDS, SOAK_INTERVAL (seconds between faults) and SOAK_DIR. A run replaces
 `report.md` and `logs` in that directory.
 """
@@ -36,13 +37,16 @@ DIRECTORY = Path(os.environ.get("SOAK_DIR") or ROOT / "target/soak").resolve()
 #: Seconds for every program to work again. The next fault waits for that, so a busy machine fails no run.
 RECOVERY = 120
 PROGRAM = sys.executable, "-m", "tests.soak.soak_programs"
+MEMBER_HOSTS, PROGRAM_HOSTS = hosts.ADDRESSES[:3], hosts.ADDRESSES[3:6]
 #: What each fault does, and to whom.
 FAULTS = {
     "kill -9 of the leader": ("kill", "leader"),
     "kill -9 of a follower": ("kill", "follower"),
     "graceful restart of the leader": ("stop", "leader"),
     "frozen leader": ("freeze", "leader"),
+    "frozen follower": ("freeze", "follower"),
     "leader cut off from members and programs": ("cut", "leader"),
+    "follower cut off from members and programs": ("cut", "follower"),
     "kill -9 of two members (no quorum)": ("kill", "two"),
     "kill -9 of all three members": ("kill", "all"),
     "kill -9 of a provider": ("kill", "provider"),
@@ -78,14 +82,15 @@ class Soak(Servers):
     def set_up(self):
         # The members keep their default size of log segments.
         SMALL_LOG.clear()
-        for host in hosts.ADDRESSES[:3]:
+        for host in MEMBER_HOSTS:
             self.members.append(self.member("serve", binary=[*self.network.launcher(host), QUORATE]))
         for member in self.members:
             member.command += ["--initial-cluster", ",".join(f"{one.name}={one.peer_url}" for one in self.members)]
         self.launch(*self.members)
         os.environ["SOAK_SERVERS"] = ",".join(member.wait().client for member in self.members)
         for name in *PROVIDERS, *WRITERS, *CONTENDERS, *WORKERS, "caller":
-            self.programs[name] = self.spawn(name, *PROGRAM, name)
+            host = PROGRAM_HOSTS[int(name.partition("-")[2] or 1) - 1]
+            self.programs[name] = self.spawn(name, *self.network.launcher(host), *PROGRAM, name)
             self.started[self.programs[name]] = time.monotonic()
         self.recover()
 
@@ -121,8 +126,21 @@ class Soak(Servers):
         followers = [member for member in members if member is not leader]
         return {"leader": [leader], "follower": followers[:1], "two": members[:2], "all": members}[target]
 
+    def spread(self):
+        """Puts a program of each role on every member: each reaches only one until it has worked there."""
+        note("runner", 0, "fault", "each program cut off from two members")
+        for host, home in zip(PROGRAM_HOSTS, MEMBER_HOSTS, strict=True):
+            self.network.cut(host, [other for other in MEMBER_HOSTS if other != home])
+        self.wait(2)
+        self.recover()
+        self.network.heal()
+        note("runner", 0, "heal")
+        self.recover()
+
     def fault(self, kind):
         how, target = FAULTS[kind]
+        if how in ("freeze", "cut"):
+            self.spread()
         victims, seconds = self.choose(target), self.random.uniform(10, 15)
         names = ",".join(victim.log.stem for victim in victims)
         print(f"{time.strftime('%T')} {kind}: {names}, for {seconds:.0f} s", flush=True)
@@ -130,7 +148,7 @@ class Soak(Servers):
         with contextlib.ExitStack() as repairs:
             for victim in victims:
                 if how == "cut":
-                    self.network.cut(victim.client.split(":")[0], [*hosts.ADDRESSES[:3], hosts.OPERATOR])
+                    self.network.cut(victim.client.split(":")[0], [*MEMBER_HOSTS, *PROGRAM_HOSTS])
                     repairs.callback(self.network.heal)
                 elif how == "freeze":
                     victim.pause()
@@ -196,8 +214,8 @@ def main():
     report = [
         f"# Soak: {'FAILED' if broken else 'passed'}",
         *(f"**{rule}**\n\n" + "\n".join(f"    {line}" for line in found[:10]) for rule, found in broken.items()),
-        f"{run(QUORATE, '--version').stdout.splitlines()[0]}, seed {SEED}: {len(select(lines, 'fault'))} faults of "
-        f"10 to 15 s in {over.time - start.time:.0f} s. The machine has {os.cpu_count()} cores, and its mean load was "
+        f"{run(QUORATE, '--version').stdout.splitlines()[0]}, seed {SEED}: {len(select(lines, 'fault'))} faults "
+        f"in {over.time - start.time:.0f} s. The machine has {os.cpu_count()} cores, and its mean load was "
         f"{statistics.mean(soak.loads):.1f}. The whole soak used {cpu / (time.monotonic() - began):.0%} of one core.",
         *availability(lines),
         f"Each write adds a key, and {len({line.detail for line in select(lines, 'found')})} were there at the end. "

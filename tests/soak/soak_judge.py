@@ -19,8 +19,8 @@ from collections import defaultdict
 
 from judge import overlap, select
 
-WRITERS = ["writer-1", "writer-2"]
-PROVIDERS, CONTENDERS, WORKERS = ([f"{role}-{n}" for n in (1, 2, 3)] for role in ("provider", "contender", "worker"))
+ROLES = "writer", "provider", "contender", "worker"
+WRITERS, PROVIDERS, CONTENDERS, WORKERS = ([f"{role}-{n}" for n in (1, 2, 3)] for role in ROLES)
 PARTITIONS = [f"partition-{index}" for index in range(6)]
 #: Operations a second, of each program that makes them.
 RATES = {"put": 10, "get": 10, "call": 20}

@@ -47,7 +47,7 @@ def writer(client):
         return f"{key} {value}"
 
     def get(tick):
-        """Reads what the other writer was due to write half a tick ago."""
+        """Reads what another writer was due to write half a tick ago."""
         key = f"soak/{WRITERS[WRITERS.index(NAME) - 1]}/{tick}"
         found = client.get(key)
         return f"{key} {found.value.decode() if found else 'none'}"

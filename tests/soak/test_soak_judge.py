@@ -53,5 +53,5 @@ def test_a_sound_record_passes():
 
 def test_late_and_missing_operations_count_against_availability():
     loads, _, _, by_fault = availability(parse(SOUND.replace("20.1 writer-1", "22.1 writer-1")))
-    assert "| writes | 400 | 1 | 396 | 0.750% | 12.0 s |" in loads
+    assert "| writes | 600 | 1 | 594 | 0.833% | 12.0 s |" in loads
     assert "| frozen leader | 1 | 12.0 | 10.0 | 10.0 | 9.8 | 10.0 |" in by_fault
