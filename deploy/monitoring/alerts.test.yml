@@ -267,6 +267,8 @@ tests:
         values: 0+500x90
       - series: 'quorate_request_duration_seconds_count{job="quorate", instance="b", method="GET /readyz", code="503"}'
         values: 0+500x90
+      - series: 'quorate_request_duration_seconds_count{job="quorate", instance="a", method="quorate.v1.Edges/DescribeCluster", code="OK"}'
+        values: 0+60000x90
     alert_rule_test:
       - { alertname: QuorateRequestsFailing, eval_time: 4m, exp_alerts: [] }
       - alertname: QuorateRequestsFailing

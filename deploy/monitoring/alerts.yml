@@ -133,11 +133,11 @@ groups:
         expr: |
           sum by (job, namespace, instance) (rate(quorate_request_duration_seconds_count{
             code=~"Unavailable|DeadlineExceeded|ResourceExhausted|Internal|Unknown|DataLoss|429|5..",
-            method!~".*/(Lock|Campaign)|GET /(health|livez|readyz|metrics).*|other"
+            method!~".*/(Lock|Campaign|DescribeCluster)|GET /(health|livez|readyz|metrics).*|other"
           }[5m]))
           /
           sum by (job, namespace, instance) (rate(quorate_request_duration_seconds_count{
-            method!~".*/(Lock|Campaign)|GET /(health|livez|readyz|metrics).*|other"
+            method!~".*/(Lock|Campaign|DescribeCluster)|GET /(health|livez|readyz|metrics).*|other"
           }[5m])) > 0.05
         for: 5m
         labels:

@@ -361,8 +361,8 @@ settings! {
     heartbeat_interval: Period,
 
     /// How long a follower waits without a heartbeat before it starts an election, from five heartbeat intervals to
-    /// 50s. Use the same value on every member, ideally at least ten times the round-trip time between members
-    /// [default: 1s]
+    /// 50s. A leader that responds to nothing may be replaced after a quarter of it. Use the same value on every member,
+    /// ideally at least ten times the round-trip time between members [default: 1s]
     #[arg(long, env = "QUORATE_ELECTION_TIMEOUT", value_name = "DURATION",
           help_heading = "Timing", hide_env_values = true)]
     election_timeout: Period,

@@ -103,10 +103,12 @@ impl Forwarder {
         let uri = head.uri.clone();
         let forwarding = async {
             match self.admit(&head) {
-                // An edge node without a member must not keep SDKs with an installation that may be gone.
-                Err(error) if head.uri.path() == DESCRIBE && self.link.connection().is_some() => {
-                    let cluster = self.directory.learned().cluster;
-                    let mut status = with_edge_identity(error.into(), cluster);
+                Err(error) if head.uri.path() == DESCRIBE => {
+                    let mut status = tonic::Status::from(error);
+                    // An edge node without a member must not keep SDKs with an installation that may be gone.
+                    if self.link.connection().is_some() {
+                        status = with_edge_identity(status, self.directory.learned().cluster);
+                    }
                     probes::advise(status.metadata_mut());
                     return Ok(status.into_http());
                 }

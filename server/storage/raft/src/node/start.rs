@@ -374,13 +374,13 @@ async fn run(
         .map_err(|error| no_leader(fault, &error))?;
     let known = elected.membership_config.membership();
     if known.get_node(&config.member_id) != Some(&config.member) {
-        // It was started with another name or other addresses than last time. Those may have been written
-        // right before the end and not be known to be committed; the new term's first entry does that.
-        let written = elected.membership_config.log_id().map(|id| id.index);
+        // It was started with another name or other addresses than last time. A change of the membership needs
+        // the new term's first entry to be committed.
+        let leader = Some(elected.vote.leader_id);
         raft.wait(Some(ELECTED_WITHIN))
             .metrics(
-                |metrics| metrics.last_applied.map(|id| id.index) >= written,
-                "the membership is committed",
+                |metrics| metrics.last_applied.map(|id| id.leader_id) >= leader,
+                "the first entry of the term is committed",
             )
             .await
             .map_err(|error| no_leader(fault, &error))?;
