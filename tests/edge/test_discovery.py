@@ -15,9 +15,18 @@ def seen(client, service):
 
 def test_no_view_shrinks_when_an_edge_node_and_an_upstream_are_killed(servers):
     members = servers.cluster("serve", 3, *FLAGS)
-    index = members[0].http("/metrics")[1].split("\netcd_server_proposals_committed_total ")[1].split()[0]
+
+    def committed():
+        return members[0].http("/metrics")[1].split("\netcd_server_proposals_committed_total ")[1].split()[0]
+
+    def joins_without_a_write():
+        before = committed()
+        edge(servers, members[0]).stop()
+        return committed() == before
+
     first, second, third = (edge(servers, members[0]) for _ in range(3))
-    assert f"\netcd_server_proposals_committed_total {index}\n" in members[0].http("/metrics")[1]
+    # A new cluster still writes by itself, such as its version.
+    until("an edge node joins without a write", joins_without_a_write)
     assert len(json.loads(members[0].quorate("member", "list", "--output", "json").stdout)) == 3
 
     with quorate.Client([first.client, second.client]) as provider, quorate.Client(third.client) as consumer:

@@ -78,6 +78,10 @@ fn a_silent_leader_is_replaced_before_the_election_timeout() -> Result<()> {
     simulate("1", |seed| {
         let mut world = found(seed)?;
         for is_busy in [true, false] {
+            // An outage that a voter has had is no reason to wait longer.
+            let (leader, others) = settle(&mut world)?;
+            world.network.hold(host(leader), host(others[0]));
+            world.pass(SECOND * 19 / 10)?;
             let (leader, _) = settle(&mut world)?;
             world.shared.clients_work.set(is_busy);
             world.pass(SECOND / 2)?;

@@ -42,11 +42,15 @@ pub(super) fn rejects(from: u64, to: u64) -> bool {
     RULES.with_borrow(|rules| rules.rejected.contains(&(from, to)))
 }
 
-/// From now on the member never has evidence against a leader, like one of an older release.
+/// From now on the member starts no election on evidence against a leader, like one of an older release.
 pub(super) fn hide_refusals_from(id: u64) {
     RULES.with_borrow_mut(|rules| rules.blind.insert(id));
 }
 
 pub(super) fn shows_refusal(from: u64, to: u64) -> bool {
-    rejects(from, to) && RULES.with_borrow(|rules| !rules.blind.contains(&from))
+    rejects(from, to) && !is_blind(from)
+}
+
+pub(super) fn is_blind(id: u64) -> bool {
+    RULES.with_borrow(|rules| rules.blind.contains(&id))
 }

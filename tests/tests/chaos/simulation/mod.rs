@@ -157,7 +157,8 @@ fn strike(world: &mut World) {
 }
 
 #[test]
-fn a_lost_leader_is_replaced_after_one_election_timeout_and_before_two() -> Result<()> {
+fn without_evidence_a_lost_leader_is_replaced_after_one_election_timeout_and_before_two()
+-> Result<()> {
     simulate("0..2", |seed| {
         let Timing {
             election,
@@ -165,6 +166,7 @@ fn a_lost_leader_is_replaced_after_one_election_timeout_and_before_two() -> Resu
             ..
         } = Timing::default();
         let mut world = World::found(3, seed % 2 == 1)?;
+        world.ids().for_each(firewall::hide_refusals_from);
         world.pass(election + up_to(500))?;
         world.crash(world.leader().context("no leader")?);
         let outage = world.until("there is a leader", |world| world.leader().is_some())?;

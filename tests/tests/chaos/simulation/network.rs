@@ -76,7 +76,11 @@ impl Peers for Links {
     fn connected_for(&self, id: u64) -> Option<Duration> {
         let open = self.open.lock();
         let link = open.get(&id).filter(|link| !link.queue.is_closed())?;
-        link.connected.get().map(Instant::elapsed)
+        let since = link
+            .connected
+            .get()
+            .filter(|_| !firewall::is_blind(self.from));
+        since.map(Instant::elapsed)
     }
 
     fn refuses_connections(&self, id: u64) -> BoxFuture<'static, bool> {

@@ -89,19 +89,22 @@ impl Silence {
     }
 
     async fn until_responds(&self, leader: u64) {
-        loop {
-            let (sent, probe, times) =
-                (Instant::now(), self.probe(leader), Arc::clone(&self.times));
-            // In a task, so that the response is also measured after a heartbeat or an election.
-            let measured = tokio::spawn(probe.inspect(move |responds| {
-                if *responds {
-                    times.lock().record(sent.elapsed());
-                }
-            }));
-            if matches!(measured.await, Ok(true)) {
-                return;
+        let (sent, times, election) = (
+            Instant::now(),
+            Arc::clone(&self.times),
+            self.timing.election,
+        );
+        // In a task, so that the response is also measured after a heartbeat or an election.
+        let first = tokio::spawn(self.probe(leader).inspect(move |responds| {
+            if *responds && sent.elapsed() < election {
+                times.lock().record(sent.elapsed());
             }
+        }));
+        // A later probe would measure the end of an outage, and not the leader.
+        let mut responds = matches!(first.await, Ok(true));
+        while !responds {
             sleep(self.timing.heartbeat).await;
+            responds = self.probe(leader).await;
         }
     }
 
