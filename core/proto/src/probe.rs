@@ -111,7 +111,8 @@ impl ResponseTimes {
     /// The time to wait for a response: four round trips, twice the longest delay that ended well, and at least `floor`.
     #[must_use]
     pub fn timeout(&self, floor: Duration) -> Duration {
-        let (shortest, longest) = (self.0.iter().min(), self.0.iter().max());
+        // Only the latest responses show the round trip, which changes with the route or the leader.
+        let (shortest, longest) = (self.0.iter().take(2).min(), self.0.iter().max());
         let both = shortest.zip(longest);
         both.map_or(floor, |(shortest, longest)| {
             floor.max(4 * *shortest).max(2 * *longest)
@@ -171,7 +172,9 @@ mod tests {
     fn the_timeout_follows_round_trips_and_recent_delays() {
         let mut times = ResponseTimes::default();
         assert_eq!(times.timeout(250 * MS), 250 * MS);
-        times.record(160 * MS);
+        for millis in [1, 160, 160] {
+            times.record(millis * MS);
+        }
         assert_eq!(times.timeout(250 * MS), 640 * MS);
         times.record(400 * MS);
         for _ in 1..MAX_SAMPLES {

@@ -101,58 +101,49 @@ fn a_silent_leader_is_replaced_before_the_election_timeout() -> Result<()> {
 #[test]
 #[ignore = "runs in `make simulation`"]
 fn a_working_leader_survives_pauses_distance_and_outages_of_the_whole_network() -> Result<()> {
-    simulate("0..2", |seed| {
+    simulate("0..3", |seed| {
+        // One fault for each cluster, since voters wait longer after a delay.
         let mut world = found(seed)?;
         let (leader, _) = settle(&mut world)?;
         let term = |world: &World| world.member(leader).and_then(|(node, _)| node.leads_in());
         let first = term(&world);
-        let others = Vec::from_iter(world.ids().filter(|id| *id != leader));
-        let survives = |world: &mut World, lasts: Duration, fault: &str| {
-            others
-                .iter()
-                .for_each(|id| world.network.hold(host(leader), host(*id)));
-            world.pass(lasts)?;
-            others
-                .iter()
-                .for_each(|id| world.network.release(host(leader), host(*id)));
-            world.pass(2 * SECOND + up_to(100))?;
-            ensure!(term(world) == first, "the leader was deposed: {fault}");
-            Ok(())
-        };
-        let pairs = || {
-            others.iter().flat_map(|one| {
-                others
+        let others = Vec::from_iter(world.ids().filter(|id| *id != leader).map(host));
+        let (everyone, others) = (Vec::from_iter(world.ids().map(host)), &others[..]);
+        let between =
+            |world: &World, ones: &[String], act: fn(&turmoil::Sim<'static>, String, String)| {
+                for (one, other) in ones
                     .iter()
-                    .filter(move |other| one < *other)
-                    .map(move |other| (host(*one), host(*other)))
-            })
+                    .flat_map(|one| others.iter().map(move |other| (one, other)))
+                {
+                    if one != other {
+                        act(&world.network, one.clone(), other.clone());
+                    }
+                }
+            };
+        let (fault, millis) = match seed % 3 {
+            0 => ("it pauses", 200),
+            1 => {
+                between(&world, &everyone, turmoil::Sim::hold);
+                world.pass(SECOND / 2)?;
+                between(&world, others, turmoil::Sim::release);
+                (
+                    "the whole network is out, and its connections resume last",
+                    150,
+                )
+            }
+            _ => {
+                between(&world, &[host(leader)], |network, one, other| {
+                    network.set_link_latency(one, other, Duration::from_millis(80));
+                });
+                world.pass(3 * SECOND)?;
+                ("it is far away, and a segment is sent again", 400)
+            }
         };
-
-        // The retransmissions on the leader's connections come last.
-        pairs().for_each(|(one, other)| world.network.hold(one, other));
-        others
-            .iter()
-            .for_each(|id| world.network.hold(host(leader), host(*id)));
-        world.pass(SECOND / 2)?;
-        pairs().for_each(|(one, other)| world.network.release(one, other));
-        survives(&mut world, SECOND / 5, "the whole network is out")?;
-
-        // The voters forget that delay.
-        world.pass(20 * SECOND)?;
-        world.pass(20 * SECOND)?;
-        survives(&mut world, SECOND / 5, "it pauses")?;
-
-        for id in &others {
-            world
-                .network
-                .set_link_latency(host(leader), host(*id), SECOND * 2 / 25);
-        }
-        world.pass(3 * SECOND)?;
-        survives(
-            &mut world,
-            SECOND / 4,
-            "it is far away, and a segment is sent again",
-        )?;
+        between(&world, &[host(leader)], turmoil::Sim::hold);
+        world.pass(Duration::from_millis(millis))?;
+        between(&world, &[host(leader)], turmoil::Sim::release);
+        world.pass(2 * SECOND)?;
+        ensure!(term(&world) == first, "the leader was deposed: {fault}");
         world.judge()
     })
 }
