@@ -279,11 +279,11 @@ def waiters(network, count):
             tasks.append(asyncio.create_task(wait(quorate.AsyncClient(member.client), number)))
             while number % 100 == 99 and (await first.range(prefix="locks/", limit=1)).count <= number:
                 await asyncio.sleep(0.05)
-        await asyncio.sleep(30)
+        await asyncio.sleep(15)
         before = usage(member)
-        await asyncio.sleep(60)
+        await asyncio.sleep(30)
         assert not any(task.done() for task in tasks)
-        row(count, *(f"{(end - start) / 60:.0f}" for start, end in zip(before, usage(member), strict=True)))
+        row(count, *(f"{(end - start) / 30:.0f}" for start, end in zip(before, usage(member), strict=True)))
 
     table("waiting clients", "the member's CPU, ms/s", "traffic, kB/s")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)

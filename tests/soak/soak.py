@@ -83,7 +83,7 @@ class Soak(Servers):
         # The members keep their default size of log segments.
         SMALL_LOG.clear()
         for host in MEMBER_HOSTS:
-            self.members.append(self.member("serve", binary=[*self.network.launcher(host), QUORATE]))
+            self.members.append(self.member("serve", "--insecure", binary=[*self.network.launcher(host), QUORATE]))
         for member in self.members:
             member.command += ["--initial-cluster", ",".join(f"{one.name}={one.peer_url}" for one in self.members)]
         self.launch(*self.members)

@@ -19,6 +19,8 @@ const LEARNER: &str = "etcdserver: rpc not supported for learner";
 
 /// etcd's text for a request that a server rejects because it has no leader.
 pub(crate) const NO_LEADER: &str = "etcdserver: no leader";
+/// etcd's text for a write that was in flight when its server's leader was replaced.
+pub(crate) const LEADER_CHANGED: &str = "etcdserver: leader changed";
 /// The meaning of [`NO_LEADER`] once it has lasted until a deadline.
 pub(crate) const NO_QUORUM: &str = "no quorum: the server cannot reach a majority of the voters";
 

@@ -28,8 +28,8 @@ use super::watch_starts::{PinnedStart, WatchStarts};
 use super::{leader_check, now};
 use crate::engine::watches::WatchKey;
 use crate::error::{
-    CallError, Failure, NO_LEADER, Operation, Reach, Rejection, is_outage, is_standby,
-    pause_after_overload,
+    CallError, Failure, LEADER_CHANGED, NO_LEADER, Operation, Reach, Rejection, is_outage,
+    is_standby, pause_after_overload,
 };
 use crate::metrics::{Counters, count};
 
@@ -366,7 +366,8 @@ impl Calls {
             may_have_applied |= failure.reach == Reach::Unknown;
             if failure.reach == Reach::Answered {
                 servers.succeeded(server);
-            } else {
+            } else if tries > 1 || !failure.cause.starts_with(LEADER_CHANGED) {
+                // A server that reports one change of the leader works, and the next one may be that leader.
                 servers.failed(server, failure.retry_after);
             }
             if failure.cause == NO_LEADER {

@@ -46,6 +46,23 @@ async fn a_read_is_repeated_until_the_server_is_back() {
 }
 
 #[tokio::test]
+async fn a_change_of_the_leader_is_no_reason_to_leave_a_server() {
+    let scripts = || Scripts {
+        put: Some(Box::new(|n, _| match n {
+            1 => Reply::Fail(Status::unavailable("etcdserver: leader changed")),
+            _ => put_at(3),
+        })),
+        ..Scripts::default()
+    };
+    let stubs = [Stub::start(scripts()).await, Stub::start(scripts()).await];
+    let client = builder(&[stubs[0].address, stubs[1].address]);
+    let client = client.build().unwrap();
+    let error = soon(client.put("k", "v")).await.unwrap_err();
+    assert!(error.message().contains("outcome is unknown"), "{error}");
+    assert_eq!(soon(client.put("k", "v")).await.unwrap().revision, 3);
+}
+
+#[tokio::test]
 async fn a_write_of_unknown_outcome_is_reported_and_never_repeated() {
     let stub = Stub::start(Scripts {
         put: Some(Box::new(|n, _| match n {
