@@ -3,8 +3,10 @@
 //! After a failure a server gets a new connection, because its address may be a load balancer or a name with several
 //! addresses. Calls and streams on the old connection continue, and it closes with the last of them.
 
+mod weak;
+
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use antidote::{Mutex, RwLock};
@@ -18,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 
+pub(super) use self::weak::WeakServers;
 use super::channel::{Channel, StreamLogin};
 use super::cluster::Cluster;
 use super::connection::Connection;
@@ -52,10 +55,6 @@ const MOST_LEARNT: usize = 64;
 pub(crate) struct Servers {
     shared: Arc<Shared>,
 }
-
-/// The servers, for the tasks of their own connections.
-#[derive(Clone, Debug, Default)]
-pub(super) struct WeakServers(Arc<OnceLock<Weak<Shared>>>);
 
 #[derive(Debug)]
 struct Shared {
@@ -465,48 +464,6 @@ impl Servers {
 
     fn open(&self, server: ServerId) -> Arc<Connection> {
         self.shared.servers.read()[server.index].open(server)
-    }
-}
-
-impl WeakServers {
-    fn upgrade(&self) -> Option<Servers> {
-        let shared = self.0.get()?.upgrade()?;
-        Some(Servers { shared })
-    }
-
-    /// The other addresses, in the order in which the client would try them.
-    pub(super) fn others(&self, than: &Arc<Target>) -> Vec<Arc<Target>> {
-        let Some(Servers { shared }) = self.upgrade() else {
-            return Vec::new();
-        };
-        let servers = shared.servers.read();
-        let order = shared.set.lock().candidates(now());
-        let targets = order.into_iter().map(|index| servers[index].target.clone());
-        targets.filter(|other| !Arc::ptr_eq(other, than)).collect()
-    }
-
-    /// Leaves a silent server for `socket`, a new connection to `other`. The two addresses may be the same.
-    pub(super) fn replace_silent(&self, silent: &Arc<Target>, other: &Arc<Target>, socket: Socket) {
-        let Some(Servers { shared }) = self.upgrade() else {
-            return;
-        };
-        tracing::info!(
-            server = silent.address,
-            next = other.address,
-            "server is silent; moving"
-        );
-        count(&shared.counters.server_failures);
-        let servers = shared.servers.read();
-        let index = |target| {
-            servers
-                .iter()
-                .position(|one| Arc::ptr_eq(&one.target, target))
-        };
-        if let (Some(silent), Some(other)) = (index(silent), index(other)) {
-            let server = shared.set.lock().replace_silent(silent, other, now());
-            *servers[other].current.lock() = Some(servers[other].connect(server, Some(socket)));
-            shared.recovered.notify_waiters();
-        }
     }
 }
 

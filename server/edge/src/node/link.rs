@@ -41,7 +41,7 @@ pub(crate) struct Link {
     pub(super) identifying: Semaphore,
     /// Signals that the upstream does not respond to lease renewals.
     pub(crate) stalled: Notify,
-    /// By URL: cancelled and removed when the member there has gone silent, which breaks the connections to it.
+    /// A token for each member's URL. It is cancelled and removed when that member is silent, which breaks the connections to it.
     pub(crate) silent: Mutex<HashMap<String, CancellationToken>>,
     /// Each user's tickets, oldest first.
     pub(super) tickets: Mutex<HashMap<String, Vec<String>>>,
