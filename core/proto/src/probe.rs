@@ -123,11 +123,11 @@ impl ResponseTimes {
 /// The result of a new connection in a [`search`].
 #[derive(Debug)]
 pub enum Found<T> {
-    /// It has failed.
+    /// The connection has failed.
     Nothing,
-    /// It leads to the suspect, which therefore is only slow.
+    /// The connection leads to the suspect, which therefore is only slow.
     Suspect,
-    /// It leads to another server.
+    /// The connection leads to another server.
     Other(T),
 }
 

@@ -109,7 +109,9 @@ impl Monitor {
             self.until_due(&socket.traffic, server.advice, probed).await;
             probed = now();
             // A server with many clients gets longer, because their move would be a load of its own.
-            let crowded = server.advice.map_or(Duration::ZERO, |one| one.interval / 4);
+            let crowded = server
+                .advice
+                .map_or(Duration::ZERO, |advice| advice.interval / 4);
             let limit = times.timeout(MIN_TIMEOUT.max(crowded));
             let (target, other) = tokio::select! {
                 biased;
@@ -139,8 +141,8 @@ impl Monitor {
                 let (mut times, is_awaited) =
                     (traffic.times.lock(), self.awaiting.strong_count() > 1);
                 times.unanswered.take_if(|_| !is_awaited);
-                let quiet =
-                    advice.map(|one| (times.read + one.interval).min(probed + REFRESH_INTERVAL));
+                let quiet = advice
+                    .map(|advice| (times.read + advice.interval).min(probed + REFRESH_INTERVAL));
                 let unanswered = times.unanswered.map(|at| at + PROBE_AFTER);
                 quiet
                     .into_iter()
@@ -198,7 +200,9 @@ impl Monitor {
                 return Found::Nothing;
             };
             let has_same_address = Arc::ptr_eq(&target, &self.target);
-            match suspect.is_some_and(|one| one.is_same_server(&socket.server, has_same_address)) {
+            match suspect
+                .is_some_and(|suspect| suspect.is_same_server(&socket.server, has_same_address))
+            {
                 true => Found::Suspect,
                 false => Found::Other((target, socket)),
             }

@@ -46,7 +46,7 @@ pub(super) async fn replace(
             },
             Some(opened) = Box::pin(replaced) => return opened,
         }
-        let interval = server.advice.map_or(MIN_INTERVAL, |one| one.interval);
+        let interval = server.advice.map_or(MIN_INTERVAL, |advice| advice.interval);
         sleep(interval.min(MAX_INTERVAL)).await;
     }
 }

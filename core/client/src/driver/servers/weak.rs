@@ -48,7 +48,7 @@ impl WeakServers {
         let index = |target| {
             servers
                 .iter()
-                .position(|one| Arc::ptr_eq(&one.target, target))
+                .position(|server| Arc::ptr_eq(&server.target, target))
         };
         if let (Some(silent), Some(other)) = (index(silent), index(other)) {
             let server = shared.set.lock().replace_silent(silent, other, now());
