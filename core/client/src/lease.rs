@@ -65,7 +65,7 @@ impl Lease {
             inner: inner.clone(),
             id: inner.new_lease_id(),
             ttl: Duration::from_secs(seconds.unsigned_abs()),
-            status: LeaseStatus::new(),
+            status: LeaseStatus::new(inner.counters.clone()),
             held: true,
         }
     }

@@ -104,7 +104,7 @@ impl LeaseKeeper {
             && let Message::Add { status, .. } = refused.0
         {
             // The client was closed.
-            status.lose();
+            status.close();
         }
     }
 
@@ -215,14 +215,14 @@ impl Renewal {
             self.heard(message);
         }
         for id in self.book.ids().chain(self.asked.iter().copied()) {
-            self.lose(id, true);
+            self.lose(id, true, LeaseStatus::close);
         }
     }
 
     /// Signals the loss. A lease that `may_exist` on the server is revoked, because others wait for its keys to go,
     /// unless it guards work.
-    fn lose(&self, id: i64, may_exist: bool) {
-        let status = self.statuses.get(&id).inspect(|status| status.lose());
+    fn lose(&self, id: i64, may_exist: bool, signal: fn(&LeaseStatus)) {
+        let status = self.statuses.get(&id).inspect(|status| signal(status));
         if may_exist && !status.is_some_and(|status| status.is_guarding()) {
             let _ = self.revocations.send(id);
         }
@@ -244,7 +244,7 @@ impl Renewal {
                 self.statuses.insert(id, status);
             }
             Message::Remove(id) => {
-                // The owner may have seen the loss first; it still has to be logged and counted.
+                // The owner may have seen the loss first; it still has to be logged.
                 self.remove_if_lost(id, Loss::NotRenewed);
                 self.asked.remove(&id);
                 self.book.remove(id);
@@ -336,11 +336,10 @@ impl Renewal {
                     return self.book.add(id, ttl, boot_time().saturating_sub(ttl / 3));
                 }
                 tracing::warn!(lease = format_args!("{id:x}"), ?loss, "lease lost");
-                count(&self.counters.leases_lost);
                 if matches!(loss, Loss::NotRenewed | Loss::ClusterReplaced) {
                     count(&self.counters.outages);
                 }
-                self.lose(id, loss != Loss::Gone);
+                self.lose(id, loss != Loss::Gone, LeaseStatus::lose);
                 self.statuses.remove(&id);
             }
         }

@@ -13,6 +13,7 @@ use antidote::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::leases::BootTime;
+use crate::metrics::{Counters, count};
 
 /// The time since boot, including suspend, during which a server's clock goes on.
 #[cfg(unix)]
@@ -45,6 +46,7 @@ pub(crate) struct LeaseStatus {
     /// `None` before the grant and after the release.
     term: Mutex<Option<Term>>,
     lost: CancellationToken,
+    counters: Arc<Counters>,
     /// The guards with this lease whose work may be running. While there is one, nothing revokes the lease.
     guards: AtomicUsize,
     has_revoker: AtomicBool,
@@ -60,10 +62,11 @@ struct Term {
 }
 
 impl LeaseStatus {
-    pub(crate) fn new() -> Arc<Self> {
+    pub(crate) fn new(counters: Arc<Counters>) -> Arc<Self> {
         Arc::new(Self {
             term: Mutex::new(None),
             lost: CancellationToken::new(),
+            counters,
             guards: AtomicUsize::new(0),
             has_revoker: AtomicBool::new(false),
             patience: OnceLock::new(),
@@ -111,7 +114,23 @@ impl LeaseStatus {
 
     pub(crate) fn lose(&self) {
         let term = self.term.lock();
+        if let Some(term) = &*term {
+            self.count_and_signal(term);
+        }
+    }
+
+    /// Signals a loss that the program has caused by closing the client, and that no metric counts.
+    pub(super) fn close(&self) {
+        let term = self.term.lock();
         if term.is_some() {
+            self.lost.cancel();
+        }
+    }
+
+    /// The term's lock makes the loss count once. Whoever sees the signal also finds the loss in the metrics.
+    fn count_and_signal(&self, _locked: &Term) {
+        if !self.lost.is_cancelled() {
+            count(&self.counters.leases_lost);
             self.lost.cancel();
         }
     }
@@ -129,7 +148,7 @@ impl LeaseStatus {
             && ((self.patience().is_none() && term.deadline <= boot_time())
                 || term.cluster_replaced.is_cancelled())
         {
-            self.lost.cancel();
+            self.count_and_signal(term);
         }
         self.lost.is_cancelled()
     }
@@ -157,7 +176,7 @@ mod tests {
     use super::*;
 
     fn granted() -> (Arc<LeaseStatus>, CancellationToken) {
-        let (status, cluster) = (LeaseStatus::new(), CancellationToken::new());
+        let (status, cluster) = (LeaseStatus::new(Arc::default()), CancellationToken::new());
         status.granted(Duration::MAX, cluster.clone());
         assert!(!status.is_lost());
         (status, cluster)
@@ -171,6 +190,21 @@ mod tests {
         assert_eq!(status.remaining(), Duration::ZERO);
         status.renewed(Duration::MAX);
         assert!(status.is_lost() && status.release());
+    }
+
+    #[test]
+    fn a_loss_is_counted_once_and_before_its_owner_sees_it() {
+        let (status, _cluster) = granted();
+        status.renewed(boot_time());
+        assert!(status.is_lost());
+        assert_eq!(status.counters.snapshot().leases_lost, 1);
+        status.lose();
+        assert_eq!(status.counters.snapshot().leases_lost, 1);
+
+        let (closed, _cluster) = granted();
+        closed.close();
+        assert!(closed.is_lost());
+        assert_eq!(closed.counters.snapshot().leases_lost, 0);
     }
 
     #[test]
