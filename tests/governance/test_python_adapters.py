@@ -146,9 +146,17 @@ def test_a_call_to_an_empty_route_is_picked_once(site, how, monkeypatch):
     site.apply("shop", subsets={"new": "version=2"}, routes=[{"name": "main", "to": [{"subset": "new"}]}])
     client, picks = site.clients[0], []
     until("the instance is known", lambda: (view := client.service("shop").view) and view.instances)
-    begin = quorate.Service._attempts
-    # Each failed pick counts as `no_endpoints` in the traffic reports.
-    monkeypatch.setattr(quorate.Service, "_attempts", lambda *arguments: picks.append(1) or begin(*arguments))
+    begin = quorate._quorate.begin
+
+    def counting(*arguments):
+        try:
+            return begin(*arguments)
+        except quorate.NoEndpointsError:
+            # Each failed pick counts as `no_endpoints` in the traffic reports.
+            picks.append(1)
+            raise
+
+    monkeypatch.setattr(quorate._quorate, "begin", counting)
     for calls in (1, 2):
         with pytest.raises((httpx.ConnectError, requests.ConnectionError, aiohttp.ClientConnectorError), match="main"):
             call("GET", "http://shop/")

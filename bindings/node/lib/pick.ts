@@ -34,6 +34,7 @@ interface Reporter {
   picker: native.Picker;
   report: ReturnType<native.Picker['reportFunction']>;
   finish: ReturnType<native.Picker['finishFunction']>;
+  attempts: ReturnType<native.Picker['attemptsFunction']>;
 }
 
 /** The routing of a service without a policy. */
@@ -46,6 +47,7 @@ export const UNROUTED: native.Routing = {
   tryTimeoutMs: null,
   attempts: null,
   retryOn: null,
+  hedge: null,
 };
 
 /** An instance chosen for one call: say how the call went with `report`, or let `run` do so. */
@@ -156,7 +158,20 @@ export class Pick implements Disposable {
 
   /** @internal The report of an adapter's attempt. */
   finish({ outcome, retryAfterMs, status, isMarked }: native.Verdict, latencyMs?: number, traceparent?: string): void {
-    call(() => this.#reporter.finish(this.#ticket, outcome, retryAfterMs, status, isMarked, latencyMs, traceparent));
+    const { finish } = this.#reporter;
+    const number = outcomes.indexOf(outcome);
+    try {
+      // The addon pays for each argument that it reads.
+      if (retryAfterMs === undefined && !isMarked && !traceparent) finish(this.#ticket, number, status, latencyMs);
+      else finish(this.#ticket, number, status, latencyMs, retryAfterMs, isMarked, traceparent);
+    } catch (error) {
+      throw fromNative(error);
+    }
+  }
+
+  /** @internal Takes the state for a request's later picks from its first one, unless that is reported. */
+  takeAttempts(...request: native.Described): native.Attempts | null {
+    return this.#reporter.attempts(this.#ticket, ...request);
   }
 
   /** @internal Releases a pick that was not used. */
@@ -214,8 +229,7 @@ export function outcomeOfAbort(reason: unknown): Outcome {
 /** Makes picks of the numbers that cross the border; see `bindings/node/src/pick.rs`. */
 export class Picks {
   static readonly #all = new WeakMap<native.Core, Picks>();
-  readonly matchHost: ReturnType<native.Core['matchHostFunction']>;
-  readonly attempts: ReturnType<native.Core['attemptsFunction']>;
+  readonly begin: ReturnType<native.Core['beginFunction']>;
   /** The client's name, which never changes once it has one. */
   caller: string | null = null;
   readonly #picker: native.Picker;
@@ -225,11 +239,11 @@ export class Picks {
   readonly #routings: native.Routing[] = [];
 
   constructor(core: native.Core) {
-    this.#picker = core.picker();
-    this.#reporter = { picker: this.#picker, report: this.#picker.reportFunction(), finish: this.#picker.finishFunction() };
-    this.#routingPlace = this.#picker.routingPlaceFunction();
-    this.matchHost = core.matchHostFunction();
-    this.attempts = core.attemptsFunction();
+    const picker = core.picker();
+    this.#picker = picker;
+    this.#reporter = { picker, report: picker.reportFunction(), finish: picker.finishFunction(), attempts: picker.attemptsFunction() };
+    this.#routingPlace = picker.routingPlaceFunction();
+    this.begin = core.beginFunction();
     Picks.#all.set(core, this);
   }
 

@@ -73,11 +73,11 @@ export interface Parent {
 }
 
 /** The active span, or else the one that `headers` name; `undefined` without OpenTelemetry. */
-export function currentParent(headers: Headers): Parent | undefined {
+export function currentParent(headers: () => Headers): Parent | undefined {
   const api = openTelemetry();
   if (api === null) return undefined;
   const active = api.context.active();
-  const parent = api.trace.getSpan(active) === undefined ? api.propagation.extract(active, headers) : active;
+  const parent = api.trace.getSpan(active) === undefined ? api.propagation.extract(active, headers()) : active;
   const inject = (context: OpenTelemetry.Context): Record<string, string> => {
     const injected = {};
     api.propagation.inject(context, injected);

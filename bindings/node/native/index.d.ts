@@ -29,10 +29,14 @@ export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'pro
 export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
-/** Labels or headers, if there are any. */
-export type Texts = Record<string, string> | undefined;
-/** Gives the value of a request's header, by its name in lower case. */
-export type ReadHeader = (name: string) => string | undefined;
+/** A request, as a policy can match it. `header` takes a name in lower case. */
+export type Described = [
+  method: string | undefined,
+  path: string | undefined,
+  baggage: string | undefined,
+  labels: Record<string, string> | undefined,
+  header: (name: string) => string | undefined,
+];
 
 /** An admitted call. */
 export declare class Admission {
@@ -42,22 +46,24 @@ export declare class Admission {
   release(): void
 }
 
-/** Sends each attempt of a request to a different instance. Its picks are numbers, like all others. */
+/**
+ * Sends each attempt of a request to a different instance. Its picks are numbers, like all others.
+ *
+ * An object of the engine is costly, so the state waits with the first pick until a request needs a second one.
+ */
 export declare class Attempts {
-  /** The first pick. */
+  /** An instance that has not failed the request, unless there is no other. */
   pick(): number
   /** An instance that has not failed the request and is not `skipped`. */
   another(skipped: Array<string>): number | null
   /** The instance for the next attempt, if the rules and the retry budget allow one. */
   retry(instance: string, verdict: Verdict, isIdempotent: boolean, hasExpired: boolean): number | null
-  /** Declares, before the first pick, that the adapter can run two attempts at once. */
-  offerHedge(isIdempotent: boolean, byDefault: boolean): void
   /** How long after the first pick the request is late, if it is hedged. */
   hedgeDelayMs(): number | null
   /** The instance for the copy of a late request, if the rules and the budgets allow one. */
   hedge(): number | null
-  /** The time left of the policy's `timeout`. */
-  remainingMs(): number | null
+  /** The name of the service. */
+  service(): string
 }
 
 /** Withdraws one call: hand it to the call, then `cancel()` it. */
@@ -122,19 +128,20 @@ export declare class Core {
   mayRetry(service: string): boolean
   /** The services of a namespace. */
   listServices(namespace?: string | undefined, cancel?: Cancel | undefined | null): Promise<Array<ServiceSummary>>
-  /** A function that gives the service that a URL's host means, from memory; `null` if it must be searched. */
-  matchHostFunction(): (host: string) => string | null
-  /** A function that begins the attempts of a request. `retries` applies if the policy sets no limit. */
-  attemptsFunction(): (service: string, method: string, path: string, labels: Texts, header: ReadHeader, baggage: string, retries?: number) => Attempts
-  /** A function that reads a request's claimed caller, its headers and the peer's verified certificate. */
-  receiveFunction(service: string, trustsHeader: boolean): (claimed: string, header: ReadHeader, certificate: Uint8Array | undefined) => Received
-  /** A function that counts a request which the middleware has admitted or rejected. Without a response, `status` is -1. */
-  servedFunction(service: string): (status: number, hasRetryAfter: boolean, isMarked: boolean, hasFailed: boolean, latencyMs: number) => void
   /**
-   * A function like `tryAdmit`. It gives `true` for an admitted request that needs no release, and `false` while the
-   * policy is not known.
+   * A function that begins a request, and gives its first pick; `null` if `name` is a URL's host whose service must
+   * be searched. `retries` applies if the policy sets no limit.
    */
-  admitFunction(service: string): (method: string, path: string, labels: Texts, headers: Texts, caller: string, verified: boolean) => boolean | Admission | Refusal
+  beginFunction(): (name: string, traits: number, retries: number | undefined, ...request: Described) => number | null
+  /**
+   * A function that reads an incoming request and, if it `admits`, applies the policy. It gives only the ticket of
+   * a slot, or 0, if the request goes on with its claimed caller and has no header to propagate.
+   */
+  beginServingFunction(service: string, trustsHeader: boolean): (claimed: string, certificate: Uint8Array | undefined, admits: boolean, ...request: Described) => number | Begun
+  /** A function that releases a slot, and does nothing the second time. */
+  releaseFunction(): (slot: number) => void
+  /** A function that counts a request which the middleware has admitted or rejected. Without a response, `status` is -1. */
+  servedFunction(service: string): (status: number, ending: number, latencyMs: number) => void
   /** Takes a lock or a permit, first come, first served. */
   lock(lock: LockDescription, limits?: Limits | undefined | null, cancel?: Cancel | undefined | null): Promise<Guard>
   /** Takes a lock or a permit if that needs no wait. */
@@ -318,8 +325,10 @@ export declare class Picker {
   mayRetry(ticket: number): boolean
   /** The routing of the latest pick. */
   routing(): Routing | null
+  /** A function that takes the attempts of a request from its first pick; `null` once that is reported. */
+  attemptsFunction(): (ticket: number, ...request: Described) => Attempts | null
   /** A function that reports an adapter's attempt or a refusal, and does nothing the second time. */
-  finishFunction(): (ticket: number, outcome: Outcome, retryAfterMs?: number, status?: number, isMarked?: boolean, latencyMs?: number, traceparent?: string) => void
+  finishFunction(): (ticket: number, outcome: number, status?: number, latencyMs?: number, retryAfterMs?: number, isMarked?: boolean, traceparent?: string) => void
   /**
    * A function that says how a call went, and does nothing the second time. Without `latencyMs`, the
    * time since the pick counts.
@@ -449,6 +458,20 @@ export declare class Tenure {
 
 /** An address without the padding or the URL's parts that `register` also accepts. */
 export declare function bareAddress(text: string): string
+
+/** The beginning of a served request. Each field costs a call into the engine, so usual values are left out. */
+export interface Begun {
+  /** The caller, if it is not the claimed one. Empty if it is unnamed. */
+  caller?: string
+  /** The headers for the calls that the request causes. */
+  propagated?: Record<string, string>
+  /** The policy is not known yet, so the request has to begin again. */
+  isEarly?: boolean
+  /** The ticket of a slot in a concurrency limit. */
+  slot?: number
+  /** Why the request is not admitted. */
+  refusal?: Refusal
+}
 
 /** The parts of a call that a policy can match. */
 export interface CallDescription {
@@ -1003,20 +1026,6 @@ export interface RangeResult {
   revision: number
 }
 
-/** An incoming request's caller and headers. Each field costs a call into the engine, so usual values are left out. */
-export interface Received {
-  /** The caller, if it is not the claimed one. Empty if it is unnamed. */
-  caller?: string
-  /** Whether a verified certificate names the caller. */
-  verified?: boolean
-  /** The headers for the admission. */
-  headers?: Record<string, string>
-  /** The headers for the calls that the request causes. */
-  propagated?: Record<string, string>
-  /** The policy is not known yet, so the request has to be read again. */
-  isProvisional?: boolean
-}
-
 /** Why a call was not admitted. It is returned, because a thrown error carries no retry-after. */
 export interface Refusal {
   /** The error code. */
@@ -1077,6 +1086,8 @@ export interface Routing {
   attempts: number | null
   /** The outcomes that are retried. */
   retryOn: readonly Outcome[] | null
+  /** Whether late calls are hedged. */
+  hedge: boolean | null
 }
 
 /** The options of a queue's `run`. */

@@ -29,8 +29,11 @@ export type Why = 'normal' | 'slow_start' | 'excluded_fallback' | 'panic' | 'pro
 export type Fallback = 'zone' | 'empty_lane' | 'empty_subset' | 'else';
 /** How serious a log record is. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error';
-/** Labels or headers, if there are any. */
-export type Texts = Record<string, string> | undefined;
-/** Gives the value of a request's header, by its name in lower case. */
-export type ReadHeader = (name: string) => string | undefined;
-
+/** A request, as a policy can match it. `header` takes a name in lower case. */
+export type Described = [
+  method: string | undefined,
+  path: string | undefined,
+  baggage: string | undefined,
+  labels: Record<string, string> | undefined,
+  header: (name: string) => string | undefined,
+];

@@ -2,7 +2,7 @@
 
 use napi_derive::napi;
 use quorate::Pick;
-use quorate::exchange::{self, HedgeOffer, Retry};
+use quorate::exchange::{self, Retry};
 
 use crate::arguments::{milliseconds, outcome};
 use crate::errors::{Result, raise};
@@ -24,7 +24,7 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn read(&self) -> Result<exchange::Verdict> {
+    fn read(&self) -> Result<exchange::Verdict> {
         Ok(exchange::Verdict {
             outcome: outcome(
                 &self.outcome,
@@ -45,15 +45,17 @@ pub fn is_idempotent(method: String) -> bool {
 }
 
 /// Sends each attempt of a request to a different instance. Its picks are numbers, like all others.
+///
+/// An object of the engine is costly, so the state waits with the first pick until a request needs a second one.
 #[napi]
 pub struct Attempts {
-    pub(crate) attempts: exchange::Attempts,
+    pub(crate) attempts: Box<exchange::Attempts>,
     pub(crate) picker: Picker,
 }
 
 #[napi]
 impl Attempts {
-    /// The first pick.
+    /// An instance that has not failed the request, unless there is no other.
     #[napi]
     pub fn pick(&mut self) -> Result<f64> {
         let pick = self.attempts.pick().map_err(|error| raise(&error))?;
@@ -86,15 +88,6 @@ impl Attempts {
         Ok(self.noted(pick))
     }
 
-    /// Declares, before the first pick, that the adapter can run two attempts at once.
-    #[napi]
-    pub fn offer_hedge(&mut self, is_idempotent: bool, by_default: bool) {
-        self.attempts.offer_hedge(HedgeOffer {
-            is_idempotent,
-            by_default,
-        });
-    }
-
     /// How long after the first pick the request is late, if it is hedged.
     #[napi]
     pub fn hedge_delay_ms(&self) -> Option<f64> {
@@ -108,10 +101,10 @@ impl Attempts {
         self.noted(pick)
     }
 
-    /// The time left of the policy's `timeout`.
+    /// The name of the service.
     #[napi]
-    pub fn remaining_ms(&self) -> Option<f64> {
-        self.attempts.remaining().map(values::milliseconds)
+    pub fn service(&self) -> String {
+        self.attempts.service().key().name().to_owned()
     }
 
     fn noted(&self, pick: Option<Pick>) -> Option<f64> {

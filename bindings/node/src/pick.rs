@@ -15,13 +15,14 @@ use std::sync::Arc;
 use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::exchange::OwnedCall;
+use quorate::exchange::{self, OwnedCall};
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
 use quorate_bridge::Tickets;
 use rustc_hash::FxHashMap;
 
 use crate::arguments::{Hash, Text, milliseconds};
-use crate::attempts::Verdict;
+use crate::attempts::Attempts;
+use crate::client::exchange::described;
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::{Result, invalid, of_node, raise};
 use crate::policy::{CallDescription, Routing};
@@ -130,7 +131,8 @@ impl From<Outcome> for HttpOutcome {
 /// The picks under way of one client, and the instances JavaScript knows.
 #[derive(Default)]
 pub(crate) struct Picks {
-    tickets: Tickets<Pick>,
+    /// The first pick of an adapter's request comes with the state for later ones.
+    tickets: Tickets<(Pick, Option<Box<exchange::Attempts>>)>,
     instances: Vec<Arc<quorate::Instance>>,
     /// Where in `instances` each is, by its address in memory, which it keeps while it is there.
     places: FxHashMap<*const quorate::Instance, usize>,
@@ -141,12 +143,12 @@ pub(crate) struct Picks {
 
 impl Picks {
     /// The number of a pick.
-    fn note(&mut self, pick: Pick) -> f64 {
+    fn note(&mut self, pick: Pick, attempts: Option<Box<exchange::Attempts>>) -> f64 {
         let state = STATES.iter().position(|state| *state == pick.state());
         let why = WHYS.iter().position(|why| *why == pick.why());
         let routed = usize::from(pick.facts().is_some());
         let (place, fresh) = self.place(pick.instance());
-        let ticket = self.tickets.insert(pick) % TICKETS;
+        let ticket = self.tickets.insert((pick, attempts)) % TICKETS;
         let flags = routed << 6 | usize::from(fresh) << 5;
         let bits = flags | why.unwrap_or(0) << 2 | state.unwrap_or(0);
         // Exact: 32 bits, 14 and 7 are 53.
@@ -169,17 +171,24 @@ impl Picks {
         (place, full)
     }
 
+    /// The newest ticket that JavaScript knows by this number. A number that is none finds nothing.
+    fn widened(&self, ticket: f64) -> u64 {
+        let latest = self.tickets.latest();
+        latest.wrapping_sub(latest.wrapping_sub(ticket as u64) % TICKETS)
+    }
+
     /// The pick with this ticket, if it was not reported yet.
     fn take(&mut self, ticket: f64) -> Option<Pick> {
-        // The newest pick with this ticket. A number that is none finds nothing.
-        let latest = self.tickets.latest();
-        let behind = latest.wrapping_sub(ticket as u64) % TICKETS;
-        self.tickets.remove(latest.wrapping_sub(behind))
+        Some(self.tickets.remove(self.widened(ticket))?.0)
+    }
+
+    fn take_attempts(&mut self, ticket: f64) -> Option<Box<exchange::Attempts>> {
+        self.tickets.get_mut(self.widened(ticket))?.1.take()
     }
 
     /// See [`Picker::routing_place_function`].
     fn routing_place(&mut self) -> Option<i32> {
-        let pick = self.tickets.get(self.tickets.latest())?;
+        let (pick, _) = self.tickets.get(self.tickets.latest())?;
         let facts = pick.facts()?;
         let fallback = pick.fallback().map_or(0, |fallback| fallback.number());
         let key = (Arc::as_ptr(facts), fallback);
@@ -202,14 +211,17 @@ impl Picks {
         retry_after_ms: Option<f64>,
     ) -> Result<()> {
         let latency = latency_ms.map(milliseconds).transpose()?;
-        let retry_after = retry_after_ms.map(milliseconds).transpose()?;
-        let outcome = Outcome::from_number(outcome, retry_after)
-            .ok_or_else(|| invalid(format!("unknown outcome {outcome}")))?;
+        let outcome = outcome_of(outcome, retry_after_ms)?;
         if let Some(pick) = self.take(ticket) {
             pick.report(outcome, latency);
         }
         Ok(())
     }
+}
+
+fn outcome_of(number: u8, retry_after_ms: Option<f64>) -> Result<Outcome> {
+    Outcome::from_number(number, retry_after_ms.map(milliseconds).transpose()?)
+        .ok_or_else(|| invalid(format!("unknown outcome {number}")))
 }
 
 /// A JavaScript function that owns its state. The outer error of `call` is an argument's conversion.
@@ -268,7 +280,12 @@ impl Picker {
 
     /// The number of a pick.
     pub(crate) fn note(&self, pick: Pick) -> f64 {
-        self.picks.borrow_mut().note(pick)
+        self.picks.borrow_mut().note(pick, None)
+    }
+
+    /// The number of a request's first pick.
+    pub(crate) fn note_first(&self, pick: Pick, attempts: Box<exchange::Attempts>) -> f64 {
+        self.picks.borrow_mut().note(pick, Some(attempts))
     }
 }
 
@@ -299,36 +316,53 @@ impl Picker {
     #[napi]
     pub fn may_retry(&self, ticket: f64) -> bool {
         let picks = self.picks.borrow();
-        picks
-            .tickets
-            .get(ticket as u64)
-            .is_some_and(Pick::may_retry)
+        (picks.tickets.get(picks.widened(ticket))).is_some_and(|(pick, _)| pick.may_retry())
     }
 
     /// The routing of the latest pick.
     #[napi]
     pub fn routing(&self) -> Option<Routing> {
         let picks = self.picks.borrow();
-        Some(picks.tickets.get(picks.tickets.latest())?.into())
+        Some((&picks.tickets.get(picks.tickets.latest())?.0).into())
+    }
+
+    /// A function that takes the attempts of a request from its first pick; `null` once that is reported.
+    #[napi(ts_return_type = "(ticket: number, ...request: Described) => Attempts | null")]
+    pub fn attempts_function<'env>(
+        &self,
+        env: &'env Env,
+    ) -> Result<Function<'env, (), Option<Option<Attempts>>>> {
+        let picker = self.clone();
+        closure(env, "attempts", move |call| {
+            let Some(mut attempts) = picker.picks.borrow_mut().take_attempts(call.get(0)?) else {
+                return Ok(Ok(None));
+            };
+            attempts.describe(described(call, 1, &attempts.service().routing_headers())?);
+            let picker = picker.clone();
+            Ok(Ok(Some(Attempts { attempts, picker })))
+        })
     }
 
     /// A function that reports an adapter's attempt or a refusal, and does nothing the second time.
     #[napi(
-        ts_return_type = "(ticket: number, outcome: Outcome, retryAfterMs?: number, status?: number, isMarked?: boolean, latencyMs?: number, traceparent?: string) => void"
+        ts_return_type = "(ticket: number, outcome: number, status?: number, latencyMs?: number, retryAfterMs?: number, isMarked?: boolean, traceparent?: string) => void"
     )]
     pub fn finish_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<()>>> {
         let picks = Rc::clone(&self.picks);
         closure(env, "finish", move |call| {
-            let ticket = call.get(0)?;
-            let verdict = Verdict {
-                outcome: call.get(1)?,
-                retry_after_ms: call.get(2)?,
-                status: call.get(3)?,
-                is_marked: call.get(4)?,
-            };
-            let (latency_ms, traceparent): (Option<f64>, Option<String>) =
-                (call.get(5)?, call.get(6)?);
-            Ok(verdict.read().and_then(|verdict| {
+            let (ticket, outcome) = (call.get(0)?, call.get(1)?);
+            let (status, latency_ms): (Option<u32>, Option<f64>) = (call.get(2)?, call.get(3)?);
+            let (retry_after_ms, is_marked, traceparent): (_, Option<bool>, Option<String>) =
+                match call.length() {
+                    4 => (None, None, None),
+                    _ => (call.get(4)?, call.get(5)?, call.get(6)?),
+                };
+            Ok(outcome_of(outcome, retry_after_ms).and_then(|outcome| {
+                let verdict = exchange::Verdict {
+                    outcome,
+                    status: status.map(|status| status.try_into().unwrap_or(u16::MAX)),
+                    is_marked: is_marked == Some(true),
+                };
                 let latency = latency_ms.map(milliseconds).transpose()?;
                 if let Some(pick) = picks.borrow_mut().take(ticket) {
                     pick.finish(verdict, latency, traceparent.as_deref().unwrap_or_default());

@@ -3,9 +3,11 @@
 
 use std::collections::HashMap;
 
+use napi::Either;
 use napi_derive::napi;
 use quorate::exchange::{self, OwnedCall, Rejected};
 use quorate::{Pick, baggage};
+use quorate_bridge::Tickets;
 
 use crate::arguments::{Text, milliseconds};
 use crate::errors::Result;
@@ -65,6 +67,8 @@ pub struct Routing {
     /// The outcomes that are retried.
     #[napi(ts_type = "readonly Outcome[]")]
     pub retry_on: Option<Vec<&'static str>>,
+    /// Whether late calls are hedged.
+    pub hedge: Option<bool>,
 }
 
 impl From<&Pick> for Routing {
@@ -78,6 +82,7 @@ impl From<&Pick> for Routing {
             try_timeout_ms: pick.try_timeout().map(values::milliseconds),
             attempts: pick.attempts(),
             retry_on: pick.retry_on().map(|set| set.names().collect()),
+            hedge: pick.rules().hedge(),
         }
     }
 }
@@ -146,19 +151,46 @@ impl From<quorate::Refusal> for Refusal {
     }
 }
 
-/// An incoming request's caller and headers. Each field costs a call into the engine, so usual values are left out.
+/// The beginning of a served request. Each field costs a call into the engine, so usual values are left out.
 #[napi(object, object_from_js = false)]
-pub struct Received {
+pub struct Begun {
     /// The caller, if it is not the claimed one. Empty if it is unnamed.
     pub caller: Option<String>,
-    /// Whether a verified certificate names the caller.
-    pub verified: Option<bool>,
-    /// The headers for the admission.
-    pub headers: Option<HashMap<String, String>>,
     /// The headers for the calls that the request causes.
     pub propagated: Option<HashMap<String, String>>,
-    /// The policy is not known yet, so the request has to be read again.
-    pub is_provisional: Option<bool>,
+    /// The policy is not known yet, so the request has to begin again.
+    pub is_early: Option<bool>,
+    /// The ticket of a slot in a concurrency limit.
+    pub slot: Option<f64>,
+    /// Why the request is not admitted.
+    pub refusal: Option<Refusal>,
+}
+
+impl Begun {
+    /// Only the slot's ticket, or 0, if no other field would be set.
+    pub(crate) fn of(
+        begun: exchange::Begun,
+        claimed: &str,
+        slots: &mut Tickets<quorate::Admission>,
+    ) -> Either<f64, Self> {
+        let exchange::Received {
+            caller, propagated, ..
+        } = begun.received;
+        let (slot, refusal) = match begun.decision.transpose() {
+            Ok(admission) => (admission.map(|held| slots.insert(held) as f64), None),
+            Err(refusal) => (None, Some(refusal.into())),
+        };
+        if caller == claimed && propagated.is_empty() && !begun.is_early && refusal.is_none() {
+            return Either::A(slot.unwrap_or_default());
+        }
+        Either::B(Self {
+            caller: (caller != claimed).then_some(caller),
+            propagated: (!propagated.is_empty()).then(|| propagated.into_iter().collect()),
+            is_early: begun.is_early.then_some(true),
+            slot,
+            refusal,
+        })
+    }
 }
 
 /// The response to a request that was not admitted.

@@ -195,3 +195,17 @@ for (const [way, adapter] of Object.entries(adapters)) {
     }
   });
 }
+
+for (const [kind, adapter] of Object.entries(adapters)) {
+  test(`${kind}: a policy that arrives during the first attempt routes the retry by the whole request`, async () => {
+    const service = name();
+    const match = { method: ['PUT'], path: { prefix: '/new' }, headers: { 'x-group': ['beta'] } };
+    await httpInstance(service, async (_, response) => {
+      for (const version of ['1', '2']) await httpInstance(service, (_, other) => other.end(version), { version });
+      await apply(service, versions({ name: 'new', match, to: [{ subset: 'canary' }] }));
+      response.writeHead(500).end();
+    });
+    const response = await adapter()(`http://${service}/new`, { method: 'PUT', headers: { 'x-group': 'beta' } });
+    assert.equal(response.text, '2');
+  });
+}

@@ -2,39 +2,53 @@
 
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
-use quorate::Refusal;
 use quorate::exchange::{self, Incoming, Rejected};
+use quorate::{Call, Refusal};
 use quorate_bridge::Inherited;
 
 use crate::arguments::duration;
-use crate::call::{self, Labels};
+use crate::attempts::described;
 use crate::client::Core;
 use crate::errors::raise;
 
 type Pairs<K> = Vec<(K, String)>;
 
-/// The caller of a request, whether a certificate names it, and the headers to propagate. Without a client, the
-/// service counts as having no policy.
+/// A request's caller, the headers to propagate, whether the policy has yet to arrive, and the slot to release.
+type Begun = (String, Pairs<String>, bool, Option<Admission>);
+
+/// Reads an incoming request and, if it `admits`, applies the policy and raises a refusal. Without a client, the service
+/// counts as having no policy.
 #[pyfunction]
-pub(crate) fn receive(
-    core: Option<PyRef<'_, Core>>,
+pub(crate) fn begin_serving(
+    core: Option<&Core>,
     service: &str,
     claimed: &str,
-    headers: Labels,
     certificate: Option<&[u8]>,
     trusts_header: bool,
-) -> (String, bool, Pairs<String>) {
+    admits: bool,
+    describe: &Bound<'_, PyAny>,
+) -> PyResult<Begun> {
     let incoming = Incoming {
-        call: call::describe(None, None, None, Some(&headers), None).caller(claimed),
+        call: Call::new().caller(claimed),
         certificate,
         trusts_header,
     };
-    let client = core.as_ref().and_then(|core| core.client().ok());
-    let received = client.map_or_else(
-        || incoming.read(None),
-        |client| client.receive(service, &incoming),
-    );
-    (received.caller, received.is_verified, received.propagated)
+    let client = match core.map(Core::client) {
+        Some(Ok(client)) => client,
+        Some(Err(error)) if admits => return Err(error),
+        _ => return Ok((incoming.read(None).caller, Vec::new(), false, None)),
+    };
+    let begun = client.begin_serving(service, incoming, admits, |names| {
+        described(describe, names)
+    })?;
+    let slot = (begun.decision).map(|decision| Admission::new(describe.py(), decision));
+    let received = begun.received;
+    Ok((
+        received.caller,
+        received.propagated,
+        begun.is_early,
+        slot.transpose()?,
+    ))
 }
 
 /// The status, headers and body of the HTTP response for an admission's error.
@@ -60,12 +74,6 @@ pub(crate) fn rejection(
 #[pyfunction]
 pub(crate) fn refusal_mark(status: i64) -> Option<&'static str> {
     exchange::refusal_mark(status.try_into().ok()?)
-}
-
-/// A header's value, decoded as Latin-1, as a policy and the next hop see it.
-#[pyfunction]
-pub(crate) fn header_text(value: &str) -> String {
-    exchange::latin1_header_text(value)
 }
 
 /// An admitted call. It counts against concurrency limits until it is released or dropped.

@@ -375,11 +375,6 @@ impl Core {
             .transpose()
     }
 
-    /// `None` while the policy is not known.
-    fn incoming_headers(&self, service: &str) -> PyResult<Option<Vec<String>>> {
-        Ok(self.client()?.incoming_headers(service))
-    }
-
     fn report_served(
         &self,
         service: &str,

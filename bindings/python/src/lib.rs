@@ -50,9 +50,9 @@ mod wakeup;
 #[pymodule(gil_used = false)]
 mod _quorate {
     #[pymodule_export]
-    use crate::admission::{Admission, header_text, receive, refusal_mark, rejection};
+    use crate::admission::{Admission, begin_serving, refusal_mark, rejection};
     #[pymodule_export]
-    use crate::attempts::Attempts;
+    use crate::attempts::{Attempts, begin};
     #[pymodule_export]
     use crate::barrier::{Barrier, DoubleBarrier};
     #[pymodule_export]

@@ -8,7 +8,6 @@ use pyo3::exceptions::{PyConnectionError, PyException, PyTimeoutError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::PyType;
-use quorate::exchange::{self, OwnedCall};
 use quorate::{
     CacheState, CallRules, Error, Fallback, Instance, Outcome, PickOptions, RouteFacts,
     ServiceHandle, Why,
@@ -16,7 +15,7 @@ use quorate::{
 use quorate_bridge::Inherited;
 
 use crate::arguments::{Hash, duration, ids, invalid};
-use crate::attempts::{Attempts, Verdict};
+use crate::attempts::Verdict;
 use crate::call::{self, Labels};
 use crate::client::Core;
 use crate::errors::raise;
@@ -119,39 +118,6 @@ impl Service {
     /// Whether the service can afford one more retry; takes it out of the budget if so.
     fn may_retry(&self) -> PyResult<bool> {
         Ok(self.handle.get()?.may_retry())
-    }
-
-    /// The request headers that the policy's routes read.
-    #[pyo3(name = "_routing_headers")]
-    fn routing_headers(&self) -> PyResult<Vec<String>> {
-        Ok(self.handle.get()?.routing_headers())
-    }
-
-    /// Begins the attempts of an HTTP request.
-    #[pyo3(name = "_attempts")]
-    fn attempts(
-        &self,
-        method: String,
-        path: String,
-        labels: Labels,
-        baggage: String,
-        headers: Labels,
-        retries: u32,
-    ) -> PyResult<Attempts> {
-        let is_idempotent = exchange::is_idempotent(&method);
-        let call = OwnedCall {
-            method,
-            path,
-            baggage,
-            labels: labels.owned(),
-            headers: headers.owned(),
-            ..OwnedCall::default()
-        };
-        let attempts = exchange::Attempts::new(self.handle.get()?.clone(), call, Some(retries));
-        Ok(Attempts {
-            attempts: Inherited::new(attempts),
-            is_idempotent,
-        })
     }
 
     /// The service that this name means as a URL host, from memory; `None` if it must be searched.

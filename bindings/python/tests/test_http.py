@@ -13,6 +13,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Protocol, cast
+from unittest import mock
 
 import aiohttp
 import httpx
@@ -23,7 +24,8 @@ import requests
 from http_support import Aiohttp
 from servers import Server
 from quorate import AsyncClient, Client, NoEndpointsError, Outcome
-from quorate._http import Attempts, host_and_port, is_service, of_status
+from quorate._exchange import Options
+from quorate._http import host_and_port, is_service, of_status
 
 
 class Backend:
@@ -416,17 +418,11 @@ def test_what_a_status_says() -> None:
 
 def test_what_comes_between_a_pick_and_its_failure_is_asked_for() -> None:
     """The first pick found nothing; by the time it has failed, the service is known."""
-
-    def pick() -> object:
-        picks.append("shop")
-        if len(picks) == 1:
-            raise NoEndpointsError("nothing is known of it yet")
-        return SimpleNamespace(id="a")
-
-    picks: list[str] = []
-    service = SimpleNamespace(_routing_headers=list, _attempts=lambda *_: SimpleNamespace(pick=pick))
-    attempts = Attempts(cast(Any, service), ("GET", "/", {}, ""), {}.get, 5)
-    assert attempts.first() is None
-    picked = attempts.first()
-    assert picked is not None and picked.id == "a"
-    assert picks == ["shop", "shop"]
+    results = [NoEndpointsError("nothing is known of it yet"), (mock.Mock(), mock.Mock(address="a:1"), None, False)]
+    request = requests.Request("GET", "http://shop").prepare()
+    exchange = quorate.requests._Exchange(Options(5, None, False, None), request, "GET", None)
+    client = mock.Mock()
+    with mock.patch("quorate._quorate.begin", side_effect=results) as begin:
+        assert exchange.begin(client, "shop") is None
+        assert exchange.find(client, "shop", None).address == "a:1"
+    assert (begin.call_count, client.discover.call_count) == (2, 1)

@@ -63,6 +63,14 @@ impl<T> Tickets<T> {
         }
     }
 
+    /// As [`get`](Self::get), to change the value.
+    pub fn get_mut(&mut self, ticket: u64) -> Option<&mut T> {
+        match self.slot(ticket) {
+            Some(slot) => self.recent[slot].as_mut(),
+            None => self.older.get_mut(&ticket),
+        }
+    }
+
     /// Closes a ticket, and returns its value if it was open.
     #[inline]
     pub fn remove(&mut self, ticket: u64) -> Option<T> {

@@ -1,9 +1,10 @@
 /** The attempts of one outgoing request, for every adapter: the core's picks and retries, with headers and spans. */
 
+import { performance } from 'node:perf_hooks';
 import { type Labels, labelTexts } from '../call.js';
 import type { Client } from '../client.js';
-import { type Context, current, EMPTY, mergeBaggage, type Propagated } from '../context.js';
-import { InvalidArgumentError } from '../errors.js';
+import { type Context, current, EMPTY, mergeBaggage } from '../context.js';
+import { fromNative, InvalidArgumentError } from '../errors.js';
 import { call, native } from '../native.js';
 import { type Pick, Picks, UNROUTED } from '../pick.js';
 import { type Attributes, type ClientSpan, currentParent, type Parent } from '../tracing.js';
@@ -13,6 +14,13 @@ export const CALLER_HEADER = 'quorate-caller';
 /** The header or trailer that marks the rejection of a caller or key. */
 export const REFUSED_HEADER = 'quorate-refused';
 
+// The bits of `begin`'s argument `traits`.
+const IS_HOST = 1;
+const HAS_LABELS = 2;
+const IS_IDEMPOTENT = 4;
+const CAN_HEDGE = 8;
+const HEDGES = 16;
+
 /** An outgoing request, as a `labels` function sees it. */
 export interface OutgoingRequest {
   /** In upper case; `POST` for gRPC. */
@@ -20,7 +28,7 @@ export interface OutgoingRequest {
   /** With its query; `/package.Service/Method` for gRPC. */
   readonly path: string;
   /** The value of a header or of gRPC metadata, by its name in lower case. */
-  header(name: string): string | undefined;
+  header(this: void, name: string): string | undefined;
 }
 
 /** The options that all adapters have. */
@@ -60,44 +68,41 @@ export function hostAndPort(address: string): { host: string; port: number } {
 export class Attempts {
   readonly client: Client;
   readonly request: OutgoingRequest;
-  readonly idempotent: boolean;
-  readonly #repeatable: boolean;
-  readonly #hedge: boolean | undefined;
+  readonly traits: Traits;
   readonly #retries: number | undefined;
+  readonly #context: Context;
   #labels: Record<string, string> | undefined;
-  readonly #propagated: Propagated;
+  readonly #baggage: string | undefined;
+  /** The context's trace headers, unless the request has its own. */
+  readonly #trace: Context['headers'] | undefined;
+  readonly #traceparent: string | undefined;
   readonly #parent: Parent | undefined;
-  readonly #refusals: Context['refusals'];
-  /** The context's propagated headers. Those of the request take precedence. */
-  readonly #inherited: Context['propagated'];
-  protected readonly picks: Picks;
-  /** Set by the first pick, because the service's policy names the headers that it needs. */
-  #core: native.Attempts | undefined;
-  #service = '';
-  #routing: native.Routing | undefined;
+  readonly #picks: Picks;
+  #first: Pick | undefined;
+  /** When the policy's `timeout` ends. */
+  #deadline: number | undefined;
+  #core: native.Attempts | null | undefined;
   #retried = 0;
 
   constructor(client: Client, request: OutgoingRequest, options: AdapterOptions, traits: Traits) {
     this.client = client;
-    this.picks = Picks.of(client.core);
+    this.#picks = Picks.of(client.core);
     this.request = request;
-    this.idempotent = traits.idempotent;
-    this.#repeatable = traits.repeatable;
-    this.#hedge = traits.hedge;
+    this.traits = traits;
     // The addon takes 32 bits.
     this.#retries = options.retries && Math.min(options.retries, 2 ** 31);
     const context = traits.inherits ? current() : EMPTY;
-    this.#refusals = context.refusals;
+    this.#context = context;
     const labels = typeof options.labels === 'function' ? options.labels(request) : options.labels;
     this.#labels = labels ? { ...context.labels, ...labelTexts(labels) } : context.labels;
-    this.#inherited = context.propagated;
-    const own = { traceparent: request.header('traceparent'), tracestate: request.header('tracestate') };
-    const { traceparent, tracestate } =
-      own.traceparent === undefined && context.headers.traceparent ? context.headers : own;
-    this.#parent = traits.inherits ? currentParent({ traceparent, tracestate }) : undefined;
+    const traceparent = request.header('traceparent');
+    this.#trace = traceparent === undefined && context.headers.traceparent ? context.headers : undefined;
+    this.#traceparent = traceparent ?? context.headers.traceparent;
+    this.#parent = traits.inherits
+      ? currentParent(() => this.#trace ?? { traceparent, tracestate: request.header('tracestate') })
+      : undefined;
     const inherited = mergeBaggage(context.headers.baggage, this.#parent?.baggage);
-    const baggage = request.header('baggage') ?? '';
-    this.#propagated = { traceparent, tracestate, baggage: inherited ? mergeBaggage(baggage, inherited) : baggage };
+    this.#baggage = inherited ? mergeBaggage(request.header('baggage'), inherited) : request.header('baggage');
   }
 
   /** Adds labels before the first pick. The program's own take precedence. */
@@ -112,12 +117,46 @@ export class Attempts {
 
   /** What the policy decided at the first pick. */
   get routing(): native.Routing {
-    return this.#routing ?? UNROUTED;
+    return this.#first?.routing ?? UNROUTED;
   }
 
   /** What is left of the policy's `timeout`. */
   get remainingMs(): number | null {
-    return this.routing.timeoutMs === null ? null : (this.#core?.remainingMs() ?? null);
+    return this.#deadline === undefined ? null : Math.max(this.#deadline - performance.now(), 0);
+  }
+
+  /** The first pick; `null` if `name` is a URL's host whose service is not known yet. */
+  protected open(name: string, isHost: boolean): Pick | null {
+    const { idempotent, hedge } = this.traits;
+    const { method, path } = this.request;
+    const hedging = hedge === undefined ? 0 : CAN_HEDGE | (hedge ? HEDGES : 0);
+    const bits = (isHost ? IS_HOST : 0) | (this.#labels ? HAS_LABELS : 0) | (idempotent ? IS_IDEMPOTENT : 0) | hedging;
+    let number: number | null;
+    try {
+      number = this.#picks.begin(name, bits, this.#retries, method, path, this.#baggage, this.#labels, this.#header());
+    } catch (error) {
+      throw fromNative(error);
+    }
+    if (number === null) return null;
+    this.#first = this.#picks.read(number);
+    this.#core = undefined;
+    const { timeoutMs } = this.#first.routing;
+    if (timeoutMs !== null) this.#deadline ??= performance.now() + timeoutMs;
+    return this.#first;
+  }
+
+  /** Reads a header of the request, or else one that the context propagates. */
+  #header(): OutgoingRequest['header'] {
+    const inherited = this.#context.propagated;
+    const { header } = this.request;
+    return inherited ? (name) => header(name) ?? (Object.hasOwn(inherited, name) ? inherited[name] : '') : header;
+  }
+
+  /** The core's state for later picks. It ends with the first pick, so call this before that is reported as not `ok`. */
+  keep(): native.Attempts | null | undefined {
+    const { method, path } = this.request;
+    this.#core ??= this.#first?.takeAttempts(method, path, this.#baggage, this.#labels, this.#header());
+    return this.#core;
   }
 
   /**
@@ -125,60 +164,49 @@ export class Attempts {
    * excludes nothing throws.
    */
   pick(service: string, skipped: readonly string[] = []): Pick | null {
-    if (this.#core === undefined || this.#routing === undefined) this.#core = this.#open(service);
-    const attempts = this.#core;
+    const core = this.keep();
     const excludes = skipped.length > 0 || this.#retried > 0;
-    return this.#read(call(() => (excludes ? attempts.another([...skipped]) : attempts.pick())));
+    if (!core) return excludes ? null : this.open(service, false);
+    const number = call(() => (excludes ? core.another([...skipped]) : core.pick()));
+    return number === null ? null : this.#picks.read(number);
   }
 
   /** Notes a refusal for the request being served. Call it before the application sees the response. */
   note({ isMarked, status = 0 }: native.Verdict): void {
-    if (this.#refusals && isMarked && native.refusalMark(status) !== null) this.#refusals.seen = true;
+    const { refusals } = this.#context;
+    if (refusals && isMarked && native.refusalMark(status) !== null) refusals.seen = true;
   }
 
   /** Another instance after `failed`, if the core allows it. `hasExpired`: the policy's `try_timeout` ended it. */
   retry(verdict: native.Verdict, failed: Pick, hasExpired = false): Pick | null {
-    if (!this.#repeatable || verdict.outcome === 'ok') return null;
-    const pick = this.#read(this.#core?.retry(failed.id, verdict, this.idempotent, hasExpired) ?? null);
-    if (pick !== null) this.#retried += 1;
-    return pick;
+    const { repeatable, idempotent } = this.traits;
+    if (!repeatable || verdict.outcome === 'ok') return null;
+    return this.#resend(this.keep()?.retry(failed.id, verdict, idempotent, hasExpired) ?? null);
   }
 
   /** How long after the first pick the request is late; `null` if it is not hedged. */
   hedgeDelayMs(): number | null {
-    return (this.#repeatable && this.#core?.hedgeDelayMs()) || null;
+    return (this.traits.repeatable && (this.routing.hedge ?? this.traits.hedge) && this.keep()?.hedgeDelayMs()) || null;
   }
 
   /** The instance for the copy of a late request, if the core allows one. */
   hedge(): Pick | null {
-    const pick = this.#read(this.#core?.hedge() ?? null);
-    if (pick !== null) this.#retried += 1;
-    return pick;
+    return this.#resend(this.keep()?.hedge() ?? null);
   }
 
-  #open(name: string): native.Attempts {
-    this.#service = name;
-    const { method, path } = this.request;
-    const inherited = this.#inherited ?? {};
-    const header = (key: string) => this.request.header(key) ?? (Object.hasOwn(inherited, key) ? inherited[key] : '');
-    const { baggage } = this.#propagated;
-    const core = call(() => this.picks.attempts(name, method, path, this.#labels, header, baggage, this.#retries));
-    if (this.#hedge !== undefined) core.offerHedge(this.idempotent, this.#hedge);
-    return core;
-  }
-
-  #read(number: number | null): Pick | null {
-    const pick = number === null ? null : this.picks.read(number);
-    this.#routing ??= pick?.routing;
-    return pick;
+  #resend(number: number | null): Pick | null {
+    if (number === null) return null;
+    this.#retried += 1;
+    return this.#picks.read(number);
   }
 
   /** Begins an attempt. Its span has this name, the protocol's attributes, and those of the pick. */
   begin(pick: Pick, name: string, attributes: () => Attributes): Attempt {
+    const service = this.#parent && this.keep()?.service();
     const span = this.#parent?.startSpan(name, {
       ...attributes(),
-      'server.address': this.#service,
-      'service.peer.name': this.#service,
+      'server.address': service,
+      'service.peer.name': service,
       'network.peer.address': hostAndPort(pick.address).host,
       'network.peer.port': hostAndPort(pick.address).port,
       'quorate.instance.id': pick.id,
@@ -187,25 +215,29 @@ export class Attempts {
       'quorate.lane': pick.lane ?? undefined,
       'quorate.fallback': pick.fallback ?? undefined,
     });
-    return new Attempt(pick, this.#headers(span), span, span?.headers.traceparent ?? this.#propagated.traceparent);
+    return new Attempt(this, pick, this.#headers(span), span, span?.headers.traceparent ?? this.#traceparent);
   }
 
   /** The headers in which an attempt differs from the request. An empty value removes one. */
   #headers(span: ClientSpan | undefined): Attempt['headers'] {
+    const { header } = this.request;
     const changes: Attempt['headers'] = {};
     const set = (name: string, value = ''): void => {
-      if (value !== (this.request.header(name) ?? '')) changes[name] = value;
+      if (value !== (header(name) ?? '')) changes[name] = value;
       else if (name in changes) delete changes[name];
     };
-    for (const name in this.#inherited) if (this.request.header(name) === undefined) set(name, this.#inherited[name]);
-    const trace = span?.headers.traceparent === undefined ? this.#propagated : span.headers;
-    set('traceparent', trace.traceparent);
-    set('tracestate', trace.tracestate);
+    const inherited = this.#context.propagated;
+    for (const name in inherited) if (header(name) === undefined) set(name, inherited[name]);
+    const trace = span?.headers.traceparent === undefined ? this.#trace : span.headers;
+    if (trace) {
+      set('traceparent', trace.traceparent);
+      set('tracestate', trace.tracestate);
+    }
     for (const name in span?.headers) set(name, span.headers[name]);
-    set('baggage', this.#propagated.baggage);
-    this.picks.caller ??= this.client.caller;
+    if (this.#baggage || span) set('baggage', this.#baggage);
+    this.#picks.caller ??= this.client.caller;
     // A proxy that copies its incoming headers must not call under its own caller's name.
-    set(CALLER_HEADER, this.picks.caller ?? '');
+    set(CALLER_HEADER, this.#picks.caller ?? '');
     return changes;
   }
 }
@@ -214,13 +246,21 @@ export class Attempts {
 export class Attempt {
   /** The headers to set; an empty value removes one. */
   readonly headers: Record<string, string | undefined>;
+  readonly #attempts: Attempts;
   readonly #pick: Pick;
   readonly #traceparent: string | undefined;
   readonly #began = performance.now();
   #span: ClientSpan | undefined;
   #latencyMs: number | undefined;
 
-  constructor(pick: Pick, headers: Attempt['headers'], span: ClientSpan | undefined, traceparent: string | undefined) {
+  constructor(
+    attempts: Attempts,
+    pick: Pick,
+    headers: Attempt['headers'],
+    span: ClientSpan | undefined,
+    traceparent: string | undefined,
+  ) {
+    this.#attempts = attempts;
     this.#pick = pick;
     this.#traceparent = traceparent;
     this.headers = headers;
@@ -245,6 +285,7 @@ export class Attempt {
   /** Only the first end counts. A cancelled attempt is not an error. */
   end(verdict: native.Verdict, errorType?: string, attributes: Attributes = {}): void {
     this.responded();
+    if (verdict.outcome !== 'ok') this.#attempts.keep();
     this.#pick.finish(verdict, this.#latencyMs, this.#traceparent);
     this.#span?.end(verdict.outcome === 'cancelled' ? undefined : errorType, attributes);
     this.#span = undefined;

@@ -34,8 +34,7 @@ export interface Head {
 
 /** The head of a response whose headers are an object. */
 export function headOf(status: number, headers: Record<string, unknown>): Head {
-  const entries = Object.entries(headers);
-  return { status, header: (name) => headerIn(entries, name, ', '), names: () => Object.keys(headers) };
+  return { status, header: (name) => headerIn(Object.entries(headers), name, ', '), names: () => Object.keys(headers) };
 }
 
 function allHeaders(head: Head): InspectedResponse['headers'] {
@@ -66,7 +65,12 @@ export function decode({ header }: Head, body: Buffer): Buffer | undefined {
 }
 
 const { outcomes } = native.pickNames();
-const outcomeOfStatus = memoized(native.httpOutcome);
+const verdictOfStatus = memoized((status: number) => verdictOf(status, undefined, false));
+
+function verdictOf(status: number, retryAfter: string | undefined, isMarked: boolean): native.Verdict {
+  const { outcome, retryAfterMs } = native.httpOutcome(status, retryAfter);
+  return { outcome, retryAfterMs, status, isMarked };
+}
 
 /** Classifies the responses of one adapter. */
 export class Classifier {
@@ -96,10 +100,9 @@ export class Classifier {
   /** Throws if `classify` throws, or returns no outcome. */
   verdict(head: Head, body: Buffer | undefined): native.Verdict {
     const { status } = head;
-    const retryAfter = head.header('retry-after');
-    const byStatus = retryAfter === undefined ? outcomeOfStatus(status) : native.httpOutcome(status, retryAfter);
-    const isMarked = head.header(REFUSED_HEADER) !== undefined;
-    const verdict = { outcome: byStatus.outcome, retryAfterMs: byStatus.retryAfterMs, status, isMarked };
+    // Both headers only qualify an error.
+    const isMarked = status >= 400 && head.header(REFUSED_HEADER) !== undefined;
+    const verdict = status < 400 ? verdictOfStatus(status) : verdictOf(status, head.header('retry-after'), isMarked);
     const outcome = this.#classify?.({ status, headers: allHeaders(head), body }) ?? undefined;
     if (outcome === undefined) {
       const failed = this.jsonRpc && verdict.outcome === 'ok' && body !== undefined && native.jsonRpcFailed(body);

@@ -75,8 +75,8 @@ async function run<R>(
   for (let pick = first; ; ) {
     const attempt = attempts.send(pick);
     const transfer = prepare(pick, attempt.headers);
-    const timeouts: Timeouts = new Timeouts(attempts, (error) => expiry?.abort(error));
-    const expiry = timeouts.running || heat ? new AbortController() : undefined;
+    const timeouts = Timeouts.of(attempts, (error) => expiry?.abort(error));
+    const expiry: AbortController | undefined = timeouts?.running || heat ? new AbortController() : undefined;
     heat?.lost.addEventListener('abort', () => expiry?.abort(heat.lost.reason));
     let received: { response: R; head: Head } | undefined;
     let body: Buffer | undefined;
@@ -86,18 +86,18 @@ async function run<R>(
     try {
       const response = await attempt.run(() => transfer.send(expiry?.signal));
       attempt.responded();
-      timeouts.responded();
+      timeouts?.responded();
       received = { response, head: transfer.head(response) };
       if (attempts.classifier.needsBody(received.head)) body = await transfer.peek(response, received.head);
     } catch (error) {
-      let ending = timeouts.expired ? 'timeout' : transfer.outcome(error);
+      let ending = timeouts?.expired ? 'timeout' : transfer.outcome(error);
       if (heat?.lost.aborted) ending = 'cancelled';
       if (signal?.aborted) ending = isUnsent ? 'excused' : outcomeOfAbort(signal.reason);
       if (ending === 'cancelled' && transfer.hadHead?.(error)) ending = 'excused';
       verdict = endWithError(attempt, ending, error, received?.head.status);
       failure = error;
       // Otherwise the caller meets the error of a broken body when it reads it, as without inspection.
-      if (signal?.aborted || timeouts.expired) received = undefined;
+      if (signal?.aborted || timeouts?.expired) received = undefined;
     }
     try {
       if (received && !verdict) {
@@ -105,13 +105,13 @@ async function run<R>(
         endWithStatus(attempt, received.head.status, verdict);
       }
       const isOver = signal?.aborted || heat?.lost.aborted;
-      const next = verdict && !isOver ? attempts.retry(verdict, pick, timeouts.tryExpired) : null;
+      const next = verdict && !isOver ? attempts.retry(verdict, pick, timeouts?.tryExpired) : null;
       if (next === null) {
         if (heat?.decides(verdict) === false || !received) throw failure;
         const response = transfer.finish ? await transfer.finish(received.response) : received.response;
-        const stream = timeouts.running && transfer.stream(response);
-        if (stream) finished(stream as never, () => timeouts.stop());
-        else timeouts.stop();
+        const stream = timeouts?.running && transfer.stream(response);
+        if (stream) finished(stream as never, () => timeouts?.stop());
+        else timeouts?.stop();
         return response;
       }
       pick = next;
@@ -122,7 +122,7 @@ async function run<R>(
     abandon();
 
     function abandon(): void {
-      timeouts.stop();
+      timeouts?.stop();
       if (received) discard(transfer.stream(received.response));
     }
   }

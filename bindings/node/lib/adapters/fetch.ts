@@ -85,7 +85,7 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
   const adds = Object.keys(added).length > 0;
   // `fetch` fails alike whether the instance or the target of its redirect is unreachable, and only
   // the former allows such a request to be repeated.
-  const runsOnce = !attempts.idempotent && !isStream(init.body);
+  const runsOnce = !attempts.traits.idempotent && !isStream(init.body);
   const follows = redirects && !leftToFetch && (adds || runsOnce);
   // Its redirects are not part of the attempt, unless the last response is to be inspected.
   const followsLater = follows && runsOnce && !attempts.classifier.inspects;

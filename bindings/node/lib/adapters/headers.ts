@@ -21,7 +21,7 @@ export function copyHeaders(own: Init, changes: Attempt['headers'] = {}): Init {
 }
 
 /** A faster `Object.fromEntries`. */
-export function objectOf<T>(entries: [string, T][]): Record<string, T> {
+function objectOf<T>(entries: [string, T][]): Record<string, T> {
   const object: Record<string, T> = {};
   for (const [name, value] of entries) object[name] = value;
   return object;

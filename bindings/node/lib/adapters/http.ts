@@ -1,7 +1,7 @@
 /** What HTTP means to the balancer: for the adapters of HTTP libraries, without any of them. */
 
 import type { Client } from '../client.js';
-import { call, native } from '../native.js';
+import { native } from '../native.js';
 import { known } from '../options.js';
 import { outcomeOf } from '../pick.js';
 import type { Pick } from '../pick.js';
@@ -38,6 +38,9 @@ export type Verdict = native.Verdict;
 /** The meaning of an error. `excused`: it is of the caller's making, so the time until then says nothing either. */
 export type Ending = Verdict['outcome'] | 'excused';
 
+/** The parts of a URL that say where it leads. */
+export type Origin = { readonly [part in 'origin' | 'protocol' | 'host' | 'hostname' | 'port']: string };
+
 /** `null` for an invalid URL, which the library has to reject itself. */
 export function parseUrl(url: string): URL | null {
   try {
@@ -48,7 +51,7 @@ export function parseUrl(url: string): URL | null {
 }
 
 /** An address as a URL spells it. A host that no URL can have fails to connect, and cannot change the other parts. */
-const authority = memoized((address: string) => {
+export const authority = memoized((address: string) => {
   const url = new URL('http://instance.invalid');
   const { host, port } = hostAndPort(address);
   url.hostname = host.includes(':') ? `[${host}]` : host;
@@ -89,13 +92,13 @@ export class Rules {
   }
 
   /** Whether a URL names a service, rather than saying where to go. */
-  namesService(url: URL): boolean {
+  namesService(url: Origin): boolean {
     const http = url.protocol === 'http:' || url.protocol === 'https:';
     return http && url.port === '' && this.#isService(url.hostname);
   }
 
   /** The attempts of one request to `origin`. `repeatable`: its body can be sent again. */
-  attempts(origin: URL, request: OutgoingRequest, repeatable: boolean): HttpAttempts {
+  attempts(origin: Origin, request: OutgoingRequest, repeatable: boolean): HttpAttempts {
     return new HttpAttempts(this.#client, origin, request, this.#options, repeatable, this.#classifier);
   }
 }
@@ -103,13 +106,11 @@ export class Rules {
 /** The attempts of an HTTP request, whose host names the service. */
 export class HttpAttempts extends Attempts {
   readonly classifier: Classifier;
-  readonly #origin: URL;
-  /** The name of the service, which may differ from the host in letter case. */
-  #service: string | null = null;
+  readonly #origin: Origin;
 
   constructor(
     client: Client,
-    origin: URL,
+    origin: Origin,
     request: OutgoingRequest,
     options: HttpOptions,
     repeatable: boolean,
@@ -130,18 +131,18 @@ export class HttpAttempts extends Attempts {
   /** The first instance; `null` until the service is known: `find` waits for that. Throws
    * `NoEndpointsError`, or `InvalidArgumentError` for an ambiguous host. */
   first(): Pick | null {
-    this.#service ??= call(() => this.picks.matchHost(this.#origin.hostname));
-    return this.#service === null ? null : this.pick(this.#service);
+    return this.open(this.#origin.hostname, true);
   }
 
   /** The first instance, once the service is known. Rejects with the signal's reason, as HTTP libraries do. */
   async find(signal: AbortSignal | undefined): Promise<Pick> {
+    let service: string;
     try {
-      this.#service = await this.client.service(this.#origin.hostname).findHost(signal);
+      service = await this.client.service(this.#origin.hostname).findHost(signal);
     } catch (error) {
       throw signal?.aborted ? signal.reason : error;
     }
-    return this.first() ?? this.find(signal);
+    return this.open(service, false) as Pick;
   }
 
   /** The verdict on a response. An error of `classify` cancels the attempt, and is thrown. */

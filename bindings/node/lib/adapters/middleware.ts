@@ -51,14 +51,14 @@ export function receiver<Request>(
   const admit = provider(client, service, options);
   return (request, raw, response, next, reject) => {
     const { socket } = raw;
-    const seen = incoming(raw);
+    const seen = incoming(raw, socket);
     const proceed = (admitted: Admitted): void => {
       const { admission, scope } = admitted;
       // Nobody is left to respond to, and the request would not count against a limit.
       if (socket.destroyed) return void admission?.release();
       if (admission !== null) releaseAtEnd(admitted, raw, response);
-      watchHead(admitted, seen.served, response);
       if (seen.served) reportAtEnd(seen.served, socket, response);
+      watchHead(admitted, seen.served, response);
       // The connection emits a body's events, outside the request's context. `scope.bind` takes microseconds.
       const { emit } = raw as EventEmitter;
       function emitInScope(this: unknown, ...event: [string]): boolean {
@@ -80,27 +80,29 @@ export function receiver<Request>(
 /** Notes the status, and marks a response that passes a refusal on. Node.js calls `writeHead` for a handler that does not. */
 function watchHead(admitted: Admitted, served: Served | undefined, response: RawResponse): void {
   const original = response.writeHead;
-  const writeHead = (status: number, ...rest: unknown[]): unknown => {
-    const has = (name: string): boolean => status >= 400 && (response.hasHeader(name) || isListed(name, rest.at(-1)));
-    const mark = admitted.mark(Number(status));
-    if (mark !== null && !response.headersSent && !has(REFUSED_HEADER)) {
-      const list = rest.at(-1);
+  function writeHead(...head: [status: number, ...rest: unknown[]]): unknown {
+    const status = Number(head[0]);
+    const last = head.length > 1 ? head.at(-1) : undefined;
+    const mark = admitted.mark(status);
+    if (mark !== null && !response.headersSent && !hasHeader(response, last, REFUSED_HEADER)) {
       const header = [REFUSED_HEADER, mark];
       // A list is read differently once any header is set.
-      if (Array.isArray(list)) rest[rest.length - 1] = list.concat(Array.isArray(list[0]) ? [header] : header);
+      if (Array.isArray(last)) head[head.length - 1] = last.concat(Array.isArray(last[0]) ? [header] : header);
       else response.setHeader(REFUSED_HEADER, mark);
     }
-    const result = Reflect.apply(original, response, [status, ...rest]);
-    served?.respond(status, has('retry-after'), has(REFUSED_HEADER));
+    const result = Reflect.apply(original, response, head);
+    const isError = status >= 400;
+    const isMarked = mark !== null || (isError && hasHeader(response, last, REFUSED_HEADER));
+    served?.respond(status, isError && hasHeader(response, last, 'retry-after'), isMarked);
     return result;
-  };
+  }
   response.writeHead = writeHead as never;
 }
 
-/** Whether the last argument of `writeHead` has a header. */
-function isListed(name: string, headers: unknown): boolean {
+/** Whether a header is set, or is among `headers`, the last argument of `writeHead`. */
+function hasHeader(response: RawResponse, headers: unknown, name: string): boolean {
   const texts = Array.isArray(headers) ? headers.flat() : Object.keys(headers ?? {});
-  return texts.some((text) => String(text).toLowerCase() === name);
+  return response.hasHeader(name) || texts.some((text) => String(text).toLowerCase() === name);
 }
 
 function reportAtEnd(served: Served, socket: Socket, response: RawResponse): void {
@@ -114,27 +116,30 @@ function isBrokenOff(socket: Socket, response: RawResponse): boolean {
   return !socket.readableEnded && (!socket.errored || socket.errored === response.errored);
 }
 
-function incoming(request: RawRequest): Incoming {
+/** Express gives each request a hidden class of its own, so reading a property of one takes a microsecond. */
+function incoming(request: RawRequest, socket: Socket): Incoming {
   const { headers, method } = request;
   // Express removes the mount path from `url`.
   const target = (request as { originalUrl?: string }).originalUrl ?? request.url;
   return {
     method,
     // Routers also accept a request target with a scheme and a host.
-    path: target?.replace(/^[a-z][a-z\d+.-]*:\/\/[^/?#]*\/?/i, '/'),
-    certificate: certificateOf(request.socket as TLSSocket),
-    header: (name) => headerOf(request, name),
+    path: target?.startsWith('/') ? target : target?.replace(/^[a-z][a-z\d+.-]*:\/\/[^/?#]*\/?/i, '/'),
+    certificate: certificateOf(socket as TLSSocket),
+    header(name) {
+      const value = Object.hasOwn(headers, name) ? headers[name]?.toString() : undefined;
+      return value?.includes(', ') ? rejoined(request, name, value) : value;
+    },
     setHeader(name, value) {
       if (value === '') delete headers[name];
       else headers[name] = value;
     },
+    served: undefined,
   };
 }
 
 /** Node.js joins the values of a repeated header with a comma and a space, and a policy with a comma alone. */
-function headerOf({ headers, rawHeaders }: RawRequest, name: string): string | undefined {
-  const value = Object.hasOwn(headers, name) ? headers[name]?.toString() : undefined;
-  if (!value?.includes(', ')) return value;
+function rejoined({ rawHeaders }: RawRequest, name: string, value: string): string {
   const values = rawHeaders?.filter((_, at) => at % 2 === 1 && rawHeaders[at - 1]?.toLowerCase() === name);
   // Earlier middleware may have replaced the header.
   return values?.join(', ') === value ? values.join(',') : value;

@@ -37,11 +37,11 @@ export interface Incoming {
   path: string | undefined;
   /** The peer's verified certificate in DER; `undefined` on a connection without mutual TLS. */
   certificate: Uint8Array | undefined;
-  header(name: string): string | undefined;
+  header(this: void, name: string): string | undefined;
   /** An empty value removes the header. */
   setHeader(name: string, value: string): void;
   /** Set by the admission, unless the request is exempt. */
-  served?: Served;
+  served?: Served | undefined;
 }
 
 /** An admitted request. */
@@ -113,46 +113,46 @@ export function provider<Request>(
   // Checks the name, and subscribes to the policy before the first request.
   client.policy(service);
   const { core } = client;
-  const read = core.receiveFunction(service, trustCallerHeader !== false && !entry);
-  const decide = core.admitFunction(service);
+  const begin = core.beginServingFunction(service, trustCallerHeader !== false && !entry);
   const report = core.servedFunction(service);
-  const receive = (incoming: Incoming, claimed: string): native.Received => {
-    const received = read(claimed, incoming.header, incoming.certificate);
-    // The application reads the same name as the policy.
-    incoming.setHeader(CALLER_HEADER, received.caller ?? claimed);
-    return received;
-  };
+  const release = core.releaseFunction();
   return (request, incoming) => {
-    const { method = '', path = '' } = incoming;
-    const claimed = incoming.header(CALLER_HEADER) ?? '';
-    const received = receive(incoming, claimed);
-    let baggage = mergeBaggage(incoming.header('baggage'), undefined);
+    const { method, path, header, certificate } = incoming;
+    const claimed = header(CALLER_HEADER) ?? '';
+    const headers = { baggage: '', traceparent: header('traceparent'), tracestate: header('tracestate') };
+    const context: Context = { headers, propagated: undefined, refusals: { seen: false } };
+    let caller = claimed;
+    const read = (admits: boolean, texts?: Record<string, string>): native.Begun => {
+      const result = begin(claimed, certificate, admits, method, path, undefined, texts, header);
+      const begun: native.Begun = typeof result === 'number' ? { slot: result } : result;
+      const established = begun.caller ?? claimed;
+      // The application reads the same name as the policy.
+      if (established !== caller) incoming.setHeader(CALLER_HEADER, established);
+      caller = established;
+      context.propagated = begun.propagated;
+      return begun;
+    };
+    const isExempt = exempt.length > 0 && exempt.includes(path?.split('?')[0]);
+    // The program's functions see the established caller too.
+    if (isExempt || labels || typeof lane === 'function') read(false);
+    headers.baggage = mergeBaggage(header('baggage'), undefined);
     const chosen = (typeof lane === 'function' ? lane(request) : lane) ?? null;
     if (entry || chosen !== null) {
-      baggage = withLane(baggage, chosen);
+      headers.baggage = withLane(headers.baggage, chosen);
       // For handlers that pass the request's headers on.
-      incoming.setHeader('baggage', baggage);
+      incoming.setHeader('baggage', headers.baggage);
     }
-    const headers = { baggage, traceparent: incoming.header('traceparent'), tracestate: incoming.header('tracestate') };
-    const context: Context = { headers, propagated: received.propagated, refusals: { seen: false } };
     const admitted = new Admitted(context, abandonedTimeoutMs);
-    if (exempt.length > 0 && exempt.includes(path.split('?')[0])) return admitted;
+    if (isExempt) return admitted;
     const texts = labelTexts(labels?.(request));
     incoming.served = new Served(report);
-    const admit = (received: native.Received): Admitted | Promise<Admitted> => {
-      const { caller = claimed, verified = false, headers, propagated, isProvisional } = received;
-      context.propagated = propagated;
-      const decision = !isProvisional && decide(method, path, texts, headers, caller, verified);
-      if (decision === true) return admitted;
-      if (decision === false) {
-        // Only the policy says which headers matter.
-        const arrived = run((cancel) => core.policyKnown(service, cancel), undefined);
-        return arrived.then(() => admit(receive(incoming, claimed)));
-      }
-      if (!(decision instanceof native.Admission)) return Promise.reject(decision);
-      admitted.admission = decision;
+    const admit = (): Admitted | Promise<Admitted> => {
+      const { isEarly, refusal, slot } = read(true, texts);
+      if (isEarly) return run((cancel) => core.policyKnown(service, cancel), undefined).then(admit);
+      if (refusal) return Promise.reject(refusal);
+      if (slot) admitted.admission = { release: () => release(slot) };
       return admitted;
     };
-    return admit(received);
+    return admit();
   };
 }

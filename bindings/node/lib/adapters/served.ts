@@ -5,13 +5,17 @@ import type { native } from '../native.js';
 
 type Report = ReturnType<native.Core['servedFunction']>;
 
+// The bits of the report's argument `ending`.
+const HAS_RETRY_AFTER = 1;
+const IS_MARKED = 2;
+const HAS_FAILED = 4;
+
 export class Served {
   #report: Report | undefined;
   readonly #started = performance.now();
   #latencyMs: number | undefined;
   #status = -1;
-  #hasRetryAfter = false;
-  #isMarked = false;
+  #ending = 0;
 
   constructor(report: Report) {
     this.#report = report;
@@ -21,8 +25,7 @@ export class Served {
   respond(status: number, hasRetryAfter: boolean, isMarked: boolean): this {
     this.#latencyMs ??= performance.now() - this.#started;
     this.#status = Number(status);
-    this.#hasRetryAfter = hasRetryAfter;
-    this.#isMarked = isMarked;
+    this.#ending = (hasRetryAfter ? HAS_RETRY_AFTER : 0) | (isMarked ? IS_MARKED : 0);
     return this;
   }
 
@@ -30,12 +33,7 @@ export class Served {
   end(hasFailed = false): void {
     const report = this.#report;
     this.#report = undefined;
-    report?.(
-      this.#status,
-      this.#hasRetryAfter,
-      this.#isMarked,
-      hasFailed,
-      this.#latencyMs ?? performance.now() - this.#started,
-    );
+    const latencyMs = this.#latencyMs ?? performance.now() - this.#started;
+    report?.(this.#status, this.#ending | (hasFailed ? HAS_FAILED : 0), latencyMs);
   }
 }

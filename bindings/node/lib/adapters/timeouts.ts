@@ -11,8 +11,13 @@ export class Timeouts {
   #try: NodeJS.Timeout | undefined;
   #expired: 'timeout' | 'try_timeout' | undefined;
 
-  /** `expire` gets an error like that of `AbortSignal.timeout`. */
-  constructor(attempts: Attempts, expire: (error: Error) => void) {
+  /** `undefined` unless the policy has a time limit. `expire` gets an error like that of `AbortSignal.timeout`. */
+  static of(attempts: Attempts, expire: (error: Error) => void): Timeouts | undefined {
+    const { timeoutMs, tryTimeoutMs } = attempts.routing;
+    return timeoutMs === null && tryTimeoutMs === null ? undefined : new Timeouts(attempts, expire);
+  }
+
+  private constructor(attempts: Attempts, expire: (error: Error) => void) {
     const start = (field: 'timeout' | 'try_timeout', limitMs: number, delayMs: number): NodeJS.Timeout => {
       const fire = (): void => {
         this.stop();

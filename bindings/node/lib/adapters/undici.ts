@@ -12,9 +12,9 @@ import type { Attempt } from './attempts.js';
 import { followed, hasBroken, isStream, tagOf, unwrap, viewOf } from './body.js';
 import { decode, headOf } from './classify.js';
 import type { Head } from './classify.js';
-import { headerIn, objectOf, withHeaders } from './headers.js';
-import { directed, endWithError, endWithStatus, HTTP_OPTIONS, outcomeOfError, Rules } from './http.js';
-import type { Ending, HttpAttempts, HttpOptions, Verdict } from './http.js';
+import { headerIn } from './headers.js';
+import { authority, endWithError, endWithStatus, HTTP_OPTIONS, outcomeOfError, Rules } from './http.js';
+import type { Ending, HttpAttempts, HttpOptions, Origin, Verdict } from './http.js';
 import { memoized } from './memo.js';
 import { Race } from './race.js';
 import { Timeouts } from './timeouts.js';
@@ -37,7 +37,13 @@ type Controller = Dispatcher.DispatchController;
 type Handler = Dispatcher.DispatchHandler & { onRequestSent?(): void };
 type Headers = Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>[2];
 
-const parsed = memoized((origin: string) => new URL(origin));
+/** A URL's getters would cut each part out again. */
+const parsed = memoized((text: string): Origin => {
+  const { origin, protocol, host, hostname, port } = new URL(text);
+  return { origin, protocol, host, hostname, port };
+});
+const instanceAt = (protocol: string) => memoized((address: string) => parsed(`${protocol}//${authority(address)}`));
+const [httpAt, httpsAt] = [instanceAt('http:'), instanceAt('https:')];
 
 /**
  * An interceptor: `new Agent().compose(interceptor(client))`. It sends requests for `http://shop` to
@@ -68,14 +74,16 @@ export function interceptor(client: Client, options?: InterceptorOptions): Dispa
     const outgoing = { method: request.method.toUpperCase(), path: request.path, header };
     // A certificate is the service's, not the instance's.
     const servername = (request as { servername?: string }).servername || (nameOf?.(origin.hostname) ?? origin.hostname);
-    const start = (body: unknown): Promise<void> => {
+    const start = (body: Call['request']['body']): Promise<void> | undefined => {
       const attempts = rules.attempts(origin, outgoing, isRepeatable(body));
-      return begin({ dispatch, request: Object.assign({}, request, { body: followed(body) }), headers, handler, origin, servername, attempts, race: undefined });
+      const own = { ...request };
+      if (body) own.body = followed(body);
+      return begin({ dispatch, request: own, headers, handler, origin, servername, attempts, race: undefined, announced: undefined });
     };
     // `fetch` always adds this header.
     const isFetch = tagOf(request.body) === 'AsyncGenerator' && header('accept-language') !== undefined;
-    const starting = isFetch ? unwrap(request.body as never, Number(header('content-length'))).then(start) : start(request.body);
-    starting.catch((error) => fail(handler, error));
+    const starting = isFetch ? unwrap(request.body as never, Number(header('content-length'))).then(start as never) : start(request.body);
+    starting?.catch((error) => fail(handler, error));
     return true;
   };
 }
@@ -86,22 +94,31 @@ interface Call {
   request: Dispatcher.DispatchOptions;
   headers: Entry[];
   handler: Handler;
-  origin: URL;
+  origin: Origin;
   servername: string;
   attempts: HttpAttempts;
   /** Set if the request may be hedged, until one attempt has the handler to itself. */
-  race?: Race | undefined;
+  race: Race | undefined;
   /** The attempt whose controller the handler has. */
-  announced?: Exchange;
+  announced: Exchange | undefined;
 }
 
-async function begin(call: Call): Promise<void> {
+/** Returns a promise only to wait or to fail, because one for each request is costly. */
+function begin(call: Call, hasMethod = !call.attempts.classifier.jsonRpc): Promise<void> | undefined {
   const { attempts, request } = call;
+  if (!hasMethod) return attempts.readMethod(request.body).then(() => begin(call, true));
+  const send = (pick: Pick): undefined => {
+    call.race = Race.of(attempts, (copy) => new Exchange(call, copy).send());
+    new Exchange(call, pick).send();
+  };
+  try {
+    const pick = attempts.first();
+    if (pick !== null) return send(pick);
+  } catch (error) {
+    return Promise.reject(error);
+  }
   const { signal } = request as { signal?: unknown };
-  if (attempts.classifier.jsonRpc) await attempts.readMethod(request.body);
-  const pick = attempts.first() ?? (await attempts.find(signal instanceof AbortSignal ? signal : undefined));
-  call.race = Race.of(attempts, (copy) => new Exchange(call, copy).send());
-  new Exchange(call, pick).send();
+  return attempts.find(signal instanceof AbortSignal ? signal : undefined).then(send);
 }
 
 /** There is no controller before there is a connection. */
@@ -132,7 +149,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   readonly #call: Call;
   readonly #pick: Pick;
   readonly #attempt: Attempt;
-  readonly #timeouts: Timeouts;
+  readonly #timeouts: Timeouts | undefined;
   readonly #headers: RequestHeaders;
   /** The caller had given up before the attempt began. */
   readonly #isUnsent: boolean;
@@ -151,14 +168,14 @@ class Exchange implements Dispatcher.DispatchHandler {
     this.#isUnsent = this.#callerGaveUp();
     this.#attempt = call.attempts.send(pick);
     this.#headers = headersOf(call, this.#attempt.headers);
-    this.#timeouts = new Timeouts(call.attempts, (error) => {
+    this.#timeouts = Timeouts.of(call.attempts, (error) => {
       this.#abandon(error);
       this.#failed('timeout', error);
     });
   }
 
   lose(reason: Error): void {
-    this.#timeouts.stop();
+    this.#timeouts?.stop();
     endWithError(this.#attempt, 'cancelled', reason);
     this.#abandon(reason);
   }
@@ -167,9 +184,12 @@ class Exchange implements Dispatcher.DispatchHandler {
     if (this.#abandoned) return;
     const { dispatch, request, origin, servername } = this.#call;
     try {
-      const instance = parsed(directed(origin, this.#pick)).origin;
+      const instance = (origin.protocol === 'https:' ? httpsAt : httpAt)(this.#pick.address).origin;
       // V8 is slow to add a property to the result of a spread.
-      const sent = Object.assign({}, request, { origin: instance, headers: this.#headers, servername });
+      const sent = Object.assign({ headers: undefined, servername }, request);
+      sent.origin = instance;
+      sent.headers = this.#headers as never;
+      sent.servername = servername;
       this.#attempt.run(() => dispatch(sent, this));
     } catch (error) {
       this.#failed('excused', error as Error);
@@ -215,7 +235,7 @@ class Exchange implements Dispatcher.DispatchHandler {
       return;
     }
     this.#attempt.responded();
-    this.#timeouts.responded();
+    this.#timeouts?.responded();
     const head = headOf(status, headers);
     this.#held = { start: [controller, status, headers, message], head, chunks: [], size: 0 };
     if (!this.#call.attempts.classifier.needsBody(head)) this.#judge(this.#held, undefined);
@@ -308,24 +328,24 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   #end(status: number, judged: Verdict): void {
-    this.#timeouts.stop();
+    this.#timeouts?.stop();
     endWithStatus(this.#attempt, status, judged);
   }
 
   #failed(ending: Ending, error: Error, controller: Controller | null | undefined = this.#controller): void {
-    this.#timeouts.stop();
+    this.#timeouts?.stop();
     // A caller that leaves after the head does not change what the head said.
     if (ending === 'cancelled' && this.#response) this.#end(this.#response.status, this.#response.judged);
     const verdict = endWithError(this.#attempt, ending, error, this.#response?.status);
     // After its head an answer has been passed on, and cannot be asked for again.
     const retries = this.#response === undefined && !this.#callerGaveUp();
-    const next = retries ? this.#call.attempts.retry(verdict, this.#pick, this.#timeouts.tryExpired) : null;
+    const next = retries ? this.#call.attempts.retry(verdict, this.#pick, this.#timeouts?.tryExpired) : null;
     if (next !== null) {
       new Exchange(this.#call, next, this).send();
       return;
     }
     // The policy's timeouts also abort through the controller.
-    const isCallers = this.#callerGaveUp() || (controller?.aborted && !this.#timeouts.expired);
+    const isCallers = this.#callerGaveUp() || (controller?.aborted && !this.#timeouts?.expired);
     if (!this.#decides(isCallers ? undefined : verdict)) return;
     if (this.#held && !controller?.aborted) {
       // As without inspection, the caller gets the head, and meets the error when it reads the body.
@@ -348,11 +368,22 @@ class Exchange implements Dispatcher.DispatchHandler {
 
 /** The request's headers with these changes, and with the service as the host unless it has its own. */
 function headersOf({ request, headers, origin, attempts }: Call, changes: Attempt['headers']): RequestHeaders {
-  const all = attempts.request.header('host') === undefined ? { host: origin.host, ...changes } : changes;
-  const entries = withHeaders(headers as string[][], all) as Entry[];
-  const object = objectOf(entries);
-  const repeats = Object.keys(object).length < entries.length;
-  return Array.isArray(request.headers) || repeats ? (entries.flat(1) as string[]) : object;
+  const object: Record<string, Entry[1]> = {};
+  const list: Entry[1][] = [];
+  let isList = Array.isArray(request.headers);
+  const add = (name: string, value: Entry[1]): void => {
+    isList ||= Object.hasOwn(object, name);
+    object[name] = value;
+    list.push(name, value);
+  };
+  const lacksHost = attempts.request.header('host') === undefined;
+  for (const [name, value] of headers) {
+    const lower = name.toLowerCase();
+    if (!Object.hasOwn(changes, lower) && !(lacksHost && lower === 'host')) add(name, value);
+  }
+  if (lacksHost && !changes.host) add('host', origin.host);
+  for (const name in changes) if (changes[name]) add(name, changes[name]);
+  return isList ? (list as string[]) : object;
 }
 
 /** Gives `target` the content of `source`, which has the same form. */

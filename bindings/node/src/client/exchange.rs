@@ -4,127 +4,134 @@
 //! engine. They find a service by its name, because a handle would keep the client from unsubscribing.
 
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::time::Duration;
 
-use napi::Env;
-use napi::bindgen_prelude::{Either3, Function, Uint8Array};
+use napi::bindgen_prelude::{Function, FunctionCallContext, Uint8Array};
+use napi::{Either, Env};
 use napi_derive::napi;
-use quorate::exchange::{self, Incoming, OwnedCall, Served};
+use quorate::Call;
+use quorate::exchange::{self, Attempts, HedgeOffer, Incoming, OwnedCall, Served};
 
 use super::Core;
-use crate::attempts::Attempts;
 use crate::errors::{Result, raise};
 use crate::pick::closure;
-use crate::policy::{Admission, Received, Refusal};
+use crate::policy::Begun;
 
-type Pairs = Vec<(String, String)>;
-type Decision = Either3<bool, Admission, Refusal>;
+// The bits of the argument `traits`. `attempts.ts` has the same.
+const IS_HOST: u32 = 1;
+const HAS_LABELS: u32 = 2;
+const IS_IDEMPOTENT: u32 = 4;
+const CAN_HEDGE: u32 = 8;
+const HEDGES: u32 = 16;
 
-/// Asks JavaScript for the headers that a policy names. Node decodes their values as Latin-1.
-fn read_headers(
-    names: Vec<String>,
-    header: &Function<'_, String, Option<String>>,
-) -> napi::Result<Pairs> {
-    let read = |name: String| {
-        let value = header.call(name.clone())?.unwrap_or_default();
-        Ok((name, exchange::latin1_header_text(&value)))
+// The bits of the argument `ending`. `served.ts` has the same.
+const HAS_RETRY_AFTER: u32 = 1;
+const IS_MARKED: u32 = 2;
+const HAS_FAILED: u32 = 4;
+
+/// Converts the arguments from `first` on, which are of the TypeScript type `Described`. Passing an argument is free, and
+/// converting it is not. Node decodes a header's value as Latin-1.
+pub(crate) fn described(
+    call: &FunctionCallContext<'_>,
+    first: usize,
+    names: &[String],
+) -> napi::Result<OwnedCall> {
+    let text =
+        |at| Ok::<_, napi::Error>(call.get::<Option<String>>(first + at)?.unwrap_or_default());
+    let labels: Option<HashMap<String, String>> = call.get(first + 3)?;
+    let read = |name: &String| {
+        let header: Function<'_, &str, Option<String>> = call.get(first + 4)?;
+        let value = header.call(name)?.unwrap_or_default();
+        Ok((name.clone(), exchange::latin1_header_text(&value)))
     };
-    names.into_iter().map(read).collect()
-}
-
-fn pairs(object: Option<HashMap<String, String>>) -> Pairs {
-    object.into_iter().flatten().collect()
-}
-
-fn object(pairs: Pairs) -> Option<HashMap<String, String>> {
-    (!pairs.is_empty()).then(|| pairs.into_iter().collect())
+    Ok(OwnedCall {
+        method: text(0)?,
+        path: text(1)?,
+        baggage: text(2)?,
+        labels: labels.into_iter().flatten().collect(),
+        headers: names.iter().map(read).collect::<napi::Result<_>>()?,
+        ..OwnedCall::default()
+    })
 }
 
 #[napi]
 impl Core {
-    /// A function that gives the service that a URL's host means, from memory; `null` if it must be searched.
-    #[napi(ts_return_type = "(host: string) => string | null")]
-    pub fn match_host_function<'env>(
-        &self,
-        env: &'env Env,
-    ) -> Result<Function<'env, (), Option<Option<String>>>> {
-        let client = self.client.clone();
-        closure(env, "matchHost", move |call| {
-            let host = client.service(&call.get::<String>(0)?);
-            let service = host.and_then(|host| host.match_host());
-            Ok(service.map_err(|error| raise(&error)))
-        })
-    }
-
-    /// A function that begins the attempts of a request. `retries` applies if the policy sets no limit.
+    /// A function that begins a request, and gives its first pick; `null` if `name` is a URL's host whose service must
+    /// be searched. `retries` applies if the policy sets no limit.
     #[napi(
-        ts_return_type = "(service: string, method: string, path: string, labels: Texts, header: ReadHeader, baggage: string, retries?: number) => Attempts"
+        ts_return_type = "(name: string, traits: number, retries: number | undefined, ...request: Described) => number | null"
     )]
-    pub fn attempts_function<'env>(
+    pub fn begin_function<'env>(
         &self,
         env: &'env Env,
-    ) -> Result<Function<'env, (), Option<Attempts>>> {
+    ) -> Result<Function<'env, (), Option<Option<f64>>>> {
         let (client, picker) = (self.client.clone(), self.picker.clone());
-        closure(env, "attempts", move |call| {
-            let service = match client.service(&call.get::<String>(0)?) {
-                Ok(service) => service,
+        closure(env, "begin", move |call| {
+            let traits: u32 = call.get(1)?;
+            let has = |bit| traits & bit != 0;
+            let service = client.service(&call.get::<String>(0)?).and_then(|named| {
+                if has(IS_HOST) {
+                    named.into_matched()
+                } else {
+                    Ok(Some(named))
+                }
+            });
+            let service = match service {
+                Ok(Some(service)) => service,
+                Ok(None) => return Ok(Ok(None)),
                 Err(error) => return Ok(Err(raise(&error))),
             };
-            let request = OwnedCall {
-                method: call.get(1)?,
-                path: call.get::<Option<String>>(2)?.unwrap_or_default(),
-                labels: pairs(call.get(3)?),
-                headers: read_headers(service.routing_headers(), &call.get(4)?)?,
-                baggage: call.get(5)?,
-                ..OwnedCall::default()
-            };
-            Ok(Ok(Attempts {
-                attempts: exchange::Attempts::new(service, request, call.get(6)?),
-                picker: picker.clone(),
-            }))
+            let mut attempts = Box::new(Attempts::new(service, OwnedCall::default(), call.get(2)?));
+            if has(CAN_HEDGE) {
+                attempts.offer_hedge(HedgeOffer {
+                    is_idempotent: has(IS_IDEMPOTENT),
+                    by_default: has(HEDGES),
+                });
+            }
+            let pick = attempts.begin(has(HAS_LABELS), |names| described(call, 3, names))?;
+            let number = pick.map(|pick| Some(picker.note_first(pick, attempts)));
+            Ok(number.map_err(|error| raise(&error)))
         })
     }
 
-    /// A function that reads a request's claimed caller, its headers and the peer's verified certificate.
+    /// A function that reads an incoming request and, if it `admits`, applies the policy. It gives only the ticket of
+    /// a slot, or 0, if the request goes on with its claimed caller and has no header to propagate.
     #[napi(
-        ts_return_type = "(claimed: string, header: ReadHeader, certificate: Uint8Array | undefined) => Received"
+        ts_return_type = "(claimed: string, certificate: Uint8Array | undefined, admits: boolean, ...request: Described) => number | Begun"
     )]
-    pub fn receive_function<'env>(
+    pub fn begin_serving_function<'env>(
         &self,
         env: &'env Env,
         service: String,
         trusts_header: bool,
-    ) -> Result<Function<'env, (), Option<Received>>> {
-        let client = self.client.clone();
-        closure(env, "receive", move |call| {
-            let names = client.incoming_headers(&service);
-            let is_provisional = names.is_none().then_some(true);
-            let request = OwnedCall {
-                caller: call.get(0)?,
-                headers: read_headers(names.unwrap_or_default(), &call.get(1)?)?,
-                ..OwnedCall::default()
-            };
-            let certificate: Option<Uint8Array> = call.get(2)?;
+    ) -> Result<Function<'env, (), Option<Either<f64, Begun>>>> {
+        let (client, slots) = (self.client.clone(), Rc::clone(&self.slots));
+        closure(env, "beginServing", move |call| {
+            let (claimed, certificate): (String, Option<Uint8Array>) = (call.get(0)?, call.get(1)?);
             let incoming = Incoming {
-                call: request.call(),
+                call: Call::new().caller(&claimed),
                 certificate: certificate.as_deref(),
                 trusts_header,
             };
-            let received = client.receive(&service, &incoming);
-            Ok(Ok(Received {
-                caller: (received.caller != request.caller).then_some(received.caller),
-                verified: received.is_verified.then_some(true),
-                headers: object(request.headers),
-                propagated: object(received.propagated),
-                is_provisional,
-            }))
+            let describe = |names: &[String]| described(call, 3, names);
+            let begun = client.begin_serving(&service, incoming, call.get(2)?, describe)?;
+            Ok(Ok(Begun::of(begun, &claimed, &mut slots.borrow_mut())))
+        })
+    }
+
+    /// A function that releases a slot, and does nothing the second time.
+    #[napi(ts_return_type = "(slot: number) => void")]
+    pub fn release_function<'env>(&self, env: &'env Env) -> Result<Function<'env, (), Option<()>>> {
+        let slots = Rc::clone(&self.slots);
+        closure(env, "release", move |call| {
+            slots.borrow_mut().remove(call.get::<f64>(0)? as u64);
+            Ok(Ok(()))
         })
     }
 
     /// A function that counts a request which the middleware has admitted or rejected. Without a response, `status` is -1.
-    #[napi(
-        ts_return_type = "(status: number, hasRetryAfter: boolean, isMarked: boolean, hasFailed: boolean, latencyMs: number) => void"
-    )]
+    #[napi(ts_return_type = "(status: number, ending: number, latencyMs: number) => void")]
     pub fn served_function<'env>(
         &self,
         env: &'env Env,
@@ -132,46 +139,17 @@ impl Core {
     ) -> Result<Function<'env, (), Option<()>>> {
         let client = self.client.clone();
         closure(env, "served", move |call| {
+            let ending: u32 = call.get(1)?;
             let served = Served {
                 status: call.get::<i32>(0)?.try_into().ok(),
-                has_retry_after: call.get(1)?,
-                is_marked: call.get(2)?,
-                has_failed: call.get(3)?,
-                latency: Duration::try_from_secs_f64(call.get::<f64>(4)? / 1000.0)
+                has_retry_after: ending & HAS_RETRY_AFTER != 0,
+                is_marked: ending & IS_MARKED != 0,
+                has_failed: ending & HAS_FAILED != 0,
+                latency: Duration::try_from_secs_f64(call.get::<f64>(2)? / 1000.0)
                     .unwrap_or_default(),
             };
             client.report_served(&service, &served);
             Ok(Ok(()))
-        })
-    }
-
-    /// A function like `tryAdmit`. It gives `true` for an admitted request that needs no release, and `false` while the
-    /// policy is not known.
-    #[napi(
-        ts_return_type = "(method: string, path: string, labels: Texts, headers: Texts, caller: string, verified: boolean) => boolean | Admission | Refusal"
-    )]
-    pub fn admit_function<'env>(
-        &self,
-        env: &'env Env,
-        service: String,
-    ) -> Result<Function<'env, (), Option<Decision>>> {
-        let client = self.client.clone();
-        closure(env, "admit", move |call| {
-            let request = OwnedCall {
-                method: call.get(0)?,
-                path: call.get(1)?,
-                labels: pairs(call.get(2)?),
-                headers: pairs(call.get(3)?),
-                caller: call.get(4)?,
-                is_verified: call.get(5)?,
-                ..OwnedCall::default()
-            };
-            Ok(Ok(match client.try_admit(&service, &request.call()) {
-                None => Either3::A(false),
-                Some(Ok(admission)) if !admission.holds_slot() => Either3::A(true),
-                Some(Ok(admission)) => Either3::B(admission.into()),
-                Some(Err(refusal)) => Either3::C(refusal.into()),
-            }))
         })
     }
 }

@@ -3,12 +3,13 @@
 //! [`Stream`]: crate::stream::Stream
 
 mod discovery;
-mod exchange;
+pub(crate) mod exchange;
 mod holdings;
 mod keys;
 mod policy;
 mod recipes;
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::Future;
 use std::rc::Rc;
@@ -18,6 +19,7 @@ use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
 use quorate::{Client, Error};
 use quorate_bridge::ClientId;
+use quorate_bridge::Tickets;
 
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending};
 use crate::errors::{Result, raise};
@@ -32,6 +34,8 @@ pub struct Core {
     client: Client,
     id: ClientId,
     picker: Picker,
+    /// The slots of the requests that the middleware has admitted.
+    slots: Rc<RefCell<Tickets<quorate::Admission>>>,
     deliveries: Rc<Deliveries>,
 }
 
@@ -67,6 +71,7 @@ impl Core {
             id: RUNTIMES.keep(deliveries.environment(), client.clone()),
             client,
             picker: Picker::new(),
+            slots: Rc::default(),
             deliveries,
         })
     }

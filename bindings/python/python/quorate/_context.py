@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from contextvars import ContextVar
+from contextvars import ContextVar, Token
 from dataclasses import dataclass, field, replace
 
 from quorate._deferred import parse
@@ -19,13 +19,14 @@ from quorate._values import Labels
 BAGGAGE = "baggage"
 CALLER = "quorate-caller"
 TRACE_HEADERS = ("traceparent", "tracestate")
+#: A program that has not imported this module has no entries, and need not pay for the import.
+OPENTELEMETRY = "opentelemetry.baggage"
 
 
-@dataclass(slots=True)
 class Refusals:
     """Whether a call in the context of the request being served has ended in a refusal."""
 
-    seen: bool = False
+    seen = False
 
 
 @dataclass(slots=True)
@@ -53,7 +54,7 @@ def current_baggage() -> str:
     """The ``baggage`` header for a call made now: that of the request being served, of ``call_context`` and of
     OpenTelemetry. The HTTP adapters send it; pass it to ``pick`` and to the callee if you use another protocol."""
     context = current()
-    newer = opentelemetry_baggage(context.copied)
+    newer = OPENTELEMETRY in sys.modules and opentelemetry_baggage(context.copied)
     return merge_baggage(newer, context.baggage) if newer else context.baggage
 
 
@@ -75,33 +76,30 @@ def call_context(
     if lane is not None:
         merged = with_lane(merged, lane)
     outer = current()
-    with enter(replace(outer, baggage=merged, labels={**outer.labels, **(labels or {})})):
+    entered = enter(replace(outer, baggage=merged, labels={**outer.labels, **(labels or {})}))
+    try:
         yield
+    finally:
+        leave(*entered)
 
 
-class enter:
-    """Replaces the current context, and OpenTelemetry's baggage, in a ``with`` block."""
+def enter(context: CallContext) -> tuple[Token[CallContext], object]:
+    """Replaces the current context, and OpenTelemetry's baggage. Returns the arguments of ``leave``."""
+    attached = None
+    if OPENTELEMETRY in sys.modules and (context.baggage or context.copied or _opentelemetry_entries()):
+        from opentelemetry import baggage
+        from opentelemetry.baggage.propagation import W3CBaggagePropagator
+        from opentelemetry.context import attach
 
-    __slots__ = ("_attached", "_context", "_token")
+        attached = attach(W3CBaggagePropagator().extract({BAGGAGE: context.baggage}, baggage.clear()))
+        context = replace(context, copied=dict(baggage.get_all()))
+    return _current.set(context), attached
 
-    def __init__(self, context: CallContext) -> None:
-        self._context = context
 
-    def __enter__(self) -> None:
-        context, self._attached = self._context, None
-        if "opentelemetry.baggage" in sys.modules and (context.baggage or context.copied or _opentelemetry_entries()):
-            from opentelemetry import baggage
-            from opentelemetry.baggage.propagation import W3CBaggagePropagator
-            from opentelemetry.context import attach
-
-            self._attached = attach(W3CBaggagePropagator().extract({BAGGAGE: context.baggage}, baggage.clear()))
-            context = replace(context, copied=dict(baggage.get_all()))
-        self._token = _current.set(context)
-
-    def __exit__(self, *_: object) -> None:
-        if self._attached is not None:
-            sys.modules["opentelemetry.context"].detach(self._attached)
-        _current.reset(self._token)
+def leave(token: Token[CallContext], attached: object) -> None:
+    if attached is not None:
+        sys.modules["opentelemetry.context"].detach(attached)
+    _current.reset(token)
 
 
 def opentelemetry_baggage(known: Mapping[str, object]) -> str:
@@ -113,8 +111,7 @@ def opentelemetry_baggage(known: Mapping[str, object]) -> str:
 
 
 def _opentelemetry_entries() -> Mapping[str, object]:
-    # A program that has not imported the module has no entries, and need not pay for the import.
-    return getattr(sys.modules.get("opentelemetry.baggage"), "get_all", dict)()
+    return getattr(sys.modules.get(OPENTELEMETRY), "get_all", dict)()
 
 
 def current_traceparent() -> str:
@@ -131,7 +128,7 @@ def continuing(traceparent: str) -> Iterator[None]:
     """Runs a block in the trace that the header names."""
     headers = {"traceparent": traceparent}
     with ExitStack() as stack:
-        stack.enter_context(enter(replace(current(), trace=headers)))
+        stack.callback(leave, *enter(replace(current(), trace=headers)))
         if "opentelemetry.trace" in sys.modules:
             from opentelemetry.context import attach, detach, get_current
             from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator

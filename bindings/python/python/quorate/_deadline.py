@@ -27,6 +27,10 @@ class Deadline:
     #: On the monotonic clock; ``None``: never.
     at: float | None
 
+    @staticmethod
+    def after(seconds: float | None) -> Deadline:
+        return NEVER if seconds is None else Deadline(time.monotonic() + seconds)
+
     def remaining(self) -> float | None:
         return None if self.at is None else max(self.at - time.monotonic(), _RESOLUTION)
 

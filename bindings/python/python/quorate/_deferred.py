@@ -1,9 +1,11 @@
-"""Standard modules that are slow to import, and that the package needs only once the program uses them itself."""
+"""Modules that are slow to import, and that the package needs only once the program uses them itself."""
 
+import sys
+from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-__all__ = ["asyncio", "futures", "ipaddress", "parse", "socket", "subprocess"]
+__all__ = ["asyncio", "can_trace", "futures", "ipaddress", "parse", "socket", "subprocess", "tracing"]
 
 
 class _Module:
@@ -18,6 +20,20 @@ class _Module:
         return getattr(self._module, name)
 
 
+def can_trace() -> bool:
+    """Whether the program has imported OpenTelemetry. Until then it has no tracer, no propagator and no context."""
+    return "opentelemetry.context" in sys.modules and _has_tracing()
+
+
+@cache
+def _has_tracing() -> bool:
+    try:
+        import_module("quorate._tracing")
+    except ImportError:
+        return False
+    return True
+
+
 if TYPE_CHECKING:
     import asyncio
     import ipaddress
@@ -25,6 +41,9 @@ if TYPE_CHECKING:
     import subprocess
     from concurrent import futures
     from urllib import parse
+
+    from quorate import _tracing as tracing
 else:
+    tracing = _Module("quorate._tracing")
     asyncio, ipaddress, socket = _Module("asyncio"), _Module("ipaddress"), _Module("socket")
     futures, parse, subprocess = _Module("concurrent.futures"), _Module("urllib.parse"), _Module("subprocess")

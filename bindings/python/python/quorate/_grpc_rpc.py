@@ -14,19 +14,12 @@ from grpc import StatusCode
 
 from quorate import _context, _quorate
 from quorate._base import BaseClient
-from quorate._deadline import EXPIRED, Deadline
+from quorate._deadline import EXPIRED, NEVER, Deadline
+from quorate._deferred import can_trace, tracing
 from quorate._errors import NoEndpointsError, QuorateError
 from quorate._grpc_pool import MAX_SKIPPED, POLL, Connection, Pool
 from quorate._http import REFUSED, Verdict
-from quorate._values import Labels, Outcome
-
-try:
-    from quorate._grpc_span import RpcSpan
-    from quorate._tracing import is_idle
-except ImportError:
-    _CAN_TRACE = False
-else:
-    _CAN_TRACE = True
+from quorate._values import Described, Labels, Outcome
 
 T = TypeVar("T")
 #: Yields whatever its caller must wait for: seconds, or an operation whose error is thrown back in.
@@ -98,13 +91,14 @@ class Rpc:
     #: Set by the caller when grpcio delivers a stream's headers.
     head_at: float | None = None
     #: The earlier of the policy's ``try_timeout`` and ``timeout``, and the latter.
-    head_deadline = _policy_deadline = Deadline(None)
+    head_deadline = _policy_deadline = NEVER
 
     _pick: _quorate.Pick | None = None
     _connection: Connection | None = None
-    _span: RpcSpan | None = None
+    _span: tracing.RpcSpan | None = None
     _traceparent = ""
     _resends = 0
+    _is_timed = False
 
     def __init__(
         self,
@@ -120,8 +114,7 @@ class Rpc:
         self.streams_requests, self.streams_responses = method.kind.startswith("stream"), method.kind.endswith("stream")
         self._may_hedge = method.kind == "unary_unary"
         self._options = {"credentials": credentials, "compression": compression}
-        self._began = time.monotonic()
-        self._deadline = Deadline(None if timeout is None else self._began + timeout)
+        self._began, self._deadline = time.monotonic(), Deadline.after(timeout)
         #: The instances that the attempt has passed over.
         self._skipped: list[str] = []
         self._context = context = _context.current()
@@ -162,8 +155,8 @@ class Rpc:
         assert self._pick and self._connection
         kind, path, serializer, deserializer = self.method
         trace = {} if "traceparent" in self._own else self._context.trace
-        if _CAN_TRACE and (trace or not is_idle()):
-            self._span = RpcSpan(self._target.service, self._pick, self._resends, self._own, trace)
+        if can_trace() and (trace or not tracing.is_idle()):
+            self._span = tracing.RpcSpan(self._target.service, self._pick, self._resends, self._own, trace)
             self._span.start_rpc(path)
             trace = self._span.headers()
         self._traceparent = trace.get("traceparent") or self._own.get("traceparent", "")
@@ -181,7 +174,7 @@ class Rpc:
     def take_hedge_delay(self) -> float | None:
         """Seconds from the first ``start`` until the call is late. ``None`` if it is not hedged, or if asked twice."""
         may_hedge, self._may_hedge = self._may_hedge, False
-        return self._attempts.hedge_delay() if may_hedge else None
+        return self._attempts.hedge_delay() if may_hedge and self._is_timed else None
 
     def hedge(self) -> Rpc | None:
         """The copy of a late call, if the core allows one. It shares the call's deadline and its count of attempts."""
@@ -203,18 +196,17 @@ class Rpc:
         self._finish(Verdict(Outcome.CANCELLED), 0 if self._was_streaming() else None)
 
     def _first(self) -> Steps[_quorate.Pick]:
-        target, service, is_discovered = self._target, self._target.pool.service, False
+        target, is_discovered = self._target, False
         while True:
             self._check()
-            # The policy, which names the headers, arrives with the first view.
-            headers = {name: _quorate.header_text(_text(self._metadata, name)) for name in service._routing_headers()}
-            call = "POST", self.method.path, self._labels, _text(self._metadata, _context.BAGGAGE)
-            self._attempts = service._attempts(*call, headers, min(max(target.retries, 0), 0xFFFF))
-            # A stream makes an offer too, because the core warns of an adapter without one.
-            self._attempts.offer_hedge(target.hedge)
-            self._attempts.is_idempotent = bool(self._is_idempotent)
             try:
-                return self._attempts.pick()
+                # A stream offers to hedge too, because the core warns of an adapter that does not.
+                options = bool(self._is_idempotent), target.retries, target.hedge, bool(self._labels)
+                begun = _quorate.begin(target.client._core, target.service, False, *options, self._describe)
+                assert begun
+                self._attempts, pick, _, self._is_timed = begun
+                self.head_deadline = self._policy_deadline = NEVER
+                return pick
             except NoEndpointsError as error:
                 is_discovered |= error._is_from_live_view
                 if is_discovered and not self._waits_for_ready:
@@ -255,8 +247,13 @@ class Rpc:
             self._finish(Verdict(Outcome.CONNECT_FAIL), None)
             pick = other
 
+    def _describe(self, names: list[str]) -> Described:
+        baggage, values = _text(self._metadata, _context.BAGGAGE), [_text(self._metadata, name) for name in names]
+        return "POST", self.method.path, baggage, self._labels, values
+
     def _pass_over(self, pick: _quorate.Pick) -> _quorate.Pick | None:
         self._skipped.append(pick.id)
+        self._attempts.describe(self._describe)
         return self._attempts.another(self._skipped) if len(self._skipped) < MAX_SKIPPED else None
 
     def _state(self, exact: bool) -> Steps[State]:
@@ -306,6 +303,7 @@ class Rpc:
             return None
         self._resends += 1
         self._skipped.clear()
+        self._attempts.describe(self._describe)
         return self._attempts.retry(pick.id, verdict, self.head_deadline.expired())
 
     def _was_unsent(self, status: Status, address: str) -> Steps[bool]:
@@ -335,9 +333,8 @@ class Rpc:
 
     def _restart_clock(self) -> None:
         self._began, self.head_at = time.monotonic(), None
-        self.head_deadline, self._policy_deadline = (
-            Deadline(None if limit is None else self._began + limit) for limit in self._attempts.time_limits()
-        )
+        if self._is_timed:
+            self.head_deadline, self._policy_deadline = map(Deadline.after, self._attempts.time_limits())
 
     def _finish(self, verdict: Verdict, latency: float | None, code: StatusCode = StatusCode.CANCELLED) -> None:
         if self._connection:

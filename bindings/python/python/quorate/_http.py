@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import os
 import threading
-import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
 
 from quorate import _quorate
-from quorate._deadline import NEVER, Deadline
 from quorate._deferred import ipaddress
-from quorate._errors import NoEndpointsError
-from quorate._values import Labels, Outcome
+from quorate._values import Outcome
 
 #: Marks the rejection of a caller or key.
 REFUSED = "quorate-refused"
@@ -84,6 +81,7 @@ class Verdict(NamedTuple):
         return self.outcome == Outcome.OK and not self.is_marked
 
 
+@lru_cache(maxsize=1024)
 def of_status(status: int, retry_after: str | None, is_marked: bool = False) -> Verdict:
     """As the core judges for all languages."""
     outcome, seconds = _quorate.http_outcome(status, retry_after)
@@ -106,61 +104,3 @@ def host_and_port(address: str) -> tuple[str, int]:
     """Of ``host:port``; the host of an IPv6 address without its brackets."""
     host, _, port = address.rpartition(":")
     return host.removeprefix("[").removesuffix("]"), int(port)
-
-
-class Attempts:
-    """The core's attempts of one request. They begin once the service is known, because its policy
-    names the headers that they need."""
-
-    def __init__(
-        self,
-        service: _quorate.Service,
-        call: tuple[str, str, Labels, str],
-        header: Callable[[str], str | None],
-        retries: int,
-        hedge: bool | None = None,
-    ) -> None:
-        """``call``: the method, path, labels and baggage. ``hedge``: ``None`` if the adapter cannot."""
-        self._hedge = hedge
-        self._service = service
-        self._call = call
-        self._header = header
-        self._retries = min(max(retries, 0), 0xFFFF)
-        self._failure: NoEndpointsError | None = None
-
-    def first(self) -> _quorate.Pick | None:
-        """The first instance; once ``None`` if there is none: ``discover`` the service, which may
-        have been followed only now, and ask again. Raises ``NoEndpointsError``."""
-        # A second pick from a live view would count the failure twice. The error has the state
-        # that the pick saw; the view may have become live since.
-        if self._failure and self._failure._is_from_live_view:
-            raise self._failure
-        headers = {name: self._header(name) for name in self._service._routing_headers()}
-        self._core = self._service._attempts(*self._call, headers, self._retries)
-        if self._hedge is not None:
-            self._core.offer_hedge(self._hedge)
-        try:
-            return self._core.pick()
-        except NoEndpointsError as error:
-            if self._failure:
-                raise
-            self._failure = error
-            return None
-
-    def deadlines(self) -> tuple[Deadline, Deadline]:
-        """Of an attempt that starts now, and of the whole request."""
-        attempt, total = self._core.time_limits()
-        return (
-            NEVER if attempt is None else Deadline(time.monotonic() + attempt),
-            NEVER if total is None else Deadline(time.monotonic() + total),
-        )
-
-    def hedge_delay(self) -> float | None:
-        return self._core.hedge_delay()
-
-    def hedge(self) -> _quorate.Pick | None:
-        return self._core.hedge()
-
-    def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> _quorate.Pick | None:
-        """``has_expired``: the attempt ran into the first of its ``deadlines``."""
-        return self._core.retry(instance, verdict, has_expired)

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _FORK_GRACE = 0.1
 
 
-def run_race(exchange: Exchange, delay: float, first: Attempt, send: Send) -> httpx.Response:
+def run_race(exchange: Exchange[httpx.Request], delay: float, first: Attempt, send: Send) -> httpx.Response:
     """``send`` sends an attempt and its retries, and returns the response with the attempt that got it."""
     rivals = Rivals()
     result: Future[httpx.Response] = Future()

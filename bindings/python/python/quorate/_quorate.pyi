@@ -14,6 +14,7 @@ from quorate._values import (
     ConfigFreshness,
     ConfigRejection,
     ConnectionState,
+    Described,
     Duration,
     HasId,
     Instance,
@@ -47,7 +48,6 @@ __all__ = [
     "is_unhandled",
     "Admission",
     "Attempts",
-    "receive",
     "refusal_mark",
     "rejection",
     "lane_of",
@@ -57,7 +57,6 @@ __all__ = [
     "Check",
     "Completions",
     "error_codes",
-    "header_text",
     "grpc_outcome",
     "http_outcome",
     "Guard",
@@ -75,7 +74,9 @@ __all__ = [
     "bare_address",
     "close_all",
     "note_exit_code",
+    "begin",
     "begin_exit",
+    "begin_serving",
     "end_with",
     "Limits",
     "Stream",
@@ -113,19 +114,29 @@ def with_lane(baggage: str, lane: str | None) -> str:
     or empty."""
 
 def merge_baggage(own: str, incoming: str) -> str: ...
-def receive(
+def begin(
+    core: Core,
+    name: str,
+    is_host: bool,
+    idempotent: bool | str,
+    retries: int,
+    hedge: bool | None,
+    has_labels: bool,
+    describe: Callable[[list[str]], Described],
+) -> tuple[Attempts, Pick, str | None, bool] | None: ...
+def begin_serving(
     core: Core | None,
     service: str,
     claimed: str,
-    headers: Labels,
     certificate: bytes | None,
     trusts_header: bool,
-) -> tuple[str, bool, list[tuple[str, str]]]: ...
+    admits: bool,
+    describe: Callable[[list[str]], Described],
+) -> tuple[str, list[tuple[str, str]], bool, Admission | None]: ...
 def rejection(
     code: str, message: str, retry_after: float | None, refused: str | None
 ) -> tuple[int, list[tuple[str, str]], str]: ...
 def refusal_mark(status: int) -> str | None: ...
-def header_text(value: str) -> str: ...
 def error_codes() -> list[tuple[int, str, bool, str]]: ...
 def grpc_outcome(code: int, message: str, pushback: str) -> tuple[int, float | None, bool]: ...
 def http_outcome(status: int, retry_after: str | None) -> tuple[int, float | None]: ...
@@ -405,10 +416,6 @@ class Registration:
 class Service:
     """A followed service: picks without looking it up by name."""
 
-    def _routing_headers(self) -> list[str]: ...
-    def _attempts(
-        self, method: str, path: str, labels: Labels, baggage: str, headers: Labels, retries: int
-    ) -> Attempts: ...
     def _match_host(self) -> str | None: ...
     def _find_host(self, timeout: float | None) -> Operation[str]: ...
     @property
@@ -513,12 +520,11 @@ class Pick:
 
 @final
 class Attempts:
-    is_idempotent: bool
     def another(self, skipped: Iterable[str]) -> Pick | None: ...
     def hedge(self) -> Pick | None: ...
     def hedge_delay(self) -> float | None: ...
-    def offer_hedge(self, by_default: bool) -> None: ...
-    def pick(self) -> Pick: ...
+    def describe(self, describe: Callable[[list[str]], Described]) -> None: ...
+    def service(self) -> str: ...
     def retry(self, instance: str, verdict: Verdict, has_expired: bool) -> Pick | None: ...
     def time_limits(self) -> tuple[float | None, float | None]: ...
 
@@ -653,7 +659,6 @@ class Core:
         headers: Labels | None,
         verified: bool,
     ) -> Admission | None: ...
-    def incoming_headers(self, service: str) -> list[str] | None: ...
     def note_exit_code(self, code: int) -> None: ...
     def report_served(
         self, service: str, status: int | None, has_retry_after: bool, is_marked: bool, has_failed: bool, latency: float

@@ -1,4 +1,4 @@
-"""The OpenTelemetry client span of one HTTP attempt, through the program's own tracer provider.
+"""The OpenTelemetry client span of one HTTP or gRPC attempt, through the program's own tracer provider.
 
 Importing this module fails if ``opentelemetry-api`` is not installed. Each attempt gets one span, also beside the usual
 instrumentations of the HTTP libraries: the span is then theirs, and gets the pick's attributes.
@@ -129,6 +129,28 @@ class ClientSpan:
         span.set_attributes(result)
         span.end()
         _duration.record(time.monotonic() - self._began, self._dimensions | result)
+
+
+class RpcSpan(ClientSpan):
+    def start_rpc(self, path: str) -> None:
+        if _is_enabled():
+            method = path.removeprefix("/")
+            attributes = self._attributes | {
+                "rpc.system.name": "grpc",
+                "rpc.method": method,
+                "server.address": self._service,
+            }
+            self._span = _tracer.start_span(method, self._context, trace.SpanKind.CLIENT, attributes)
+            self._context = trace.set_span_in_context(self._span, self._context)
+
+    def end_rpc(self, code: str) -> None:
+        if self._span is None:
+            return
+        self._span.set_attribute("rpc.status_code", code)
+        if code not in ("OK", "CANCELLED"):
+            self._span.set_attribute("error.type", code)
+            self._span.set_status(trace.StatusCode.ERROR)
+        self._span.end()
 
 
 def is_idle() -> bool:

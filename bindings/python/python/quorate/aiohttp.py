@@ -29,7 +29,7 @@ from quorate import _http
 from quorate._async import AsyncClient
 from quorate._deadline import EXPIRED
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._exchange import Attempt, Exchange, Options
 from quorate._hedge import Race
 from quorate._http import Classify, IsService
 from quorate._quorate import MAX_INSPECTED_BYTES
@@ -49,6 +49,20 @@ _NO_TIMER = nullcontext()
 _RENEWS_EXPECT = hasattr(ClientRequest, "update_expect_continue")
 #: aiohttp sets ``request.response`` when it starts to send. Without that, any attempt may have been sent.
 _SHOWS_SENDING = hasattr(ClientRequest, "response")
+
+
+class _Exchange(Exchange[ClientRequest]):
+    encoding = "utf-8"
+
+    def header(self, name: str) -> str | None:
+        headers = self.request.headers
+        return ", ".join(headers.getall(name)) if name in headers else None
+
+    def path(self) -> str:
+        return self.request.url.raw_path
+
+    def url(self) -> str:
+        return str(self.request.url)
 
 
 class Middleware:
@@ -77,22 +91,26 @@ class Middleware:
         url, host = request.url, request.host
         if url.explicit_port is not None or not self._is_service(host):
             return await handler(request)
-        headers, body = _joined(request.headers), await _body_source(request)
-        exchange = Exchange(self._options, Request(request, request.method, url, url.raw_path, headers, "utf-8", body))
+        body: object = request.body
+        if not (_RENEWS_EXPECT and isinstance(body, bytes)):
+            body = await _body_source(request)
+        exchange, client = _Exchange(self._options, request, request.method, body), self._client
         try:
-            attempt = await exchange.begin_async(self._client, host, request.session.timeout.connect)
+            attempt = exchange.begin(client, host) or await exchange.find_async(
+                client, host, request.session.timeout.connect
+            )
         except QuorateTimeoutError as error:
             raise aiohttp.ConnectionTimeoutError(str(error)) from error
         except QuorateError as error:
             raise aiohttp.ClientConnectorError(request.connection_key, OSError(None, str(error))) from error
-        delay = exchange.hedge_delay()
+        delay = exchange.hedge_delay
         if delay is None or not _can_send_twice_at_once(request):
             return (await self._send(request, handler, exchange, attempt))[0]
         send = partial(self._send_beside, request, handler, exchange)
         return await Race(_close).run(exchange, delay, attempt, send)
 
     async def _send_beside(
-        self, request: ClientRequest, handler: ClientHandlerType, exchange: Exchange, attempt: Attempt
+        self, request: ClientRequest, handler: ClientHandlerType, exchange: _Exchange, attempt: Attempt
     ) -> tuple[ClientResponse, Attempt]:
         # An attempt changes its request while it is sent, and the loser's outlives the call.
         own, timer = copy.copy(request), _BodyTimer()
@@ -102,7 +120,7 @@ class Middleware:
         return result
 
     async def _send(
-        self, request: ClientRequest, handler: ClientHandlerType, exchange: Exchange, attempt: Attempt
+        self, request: ClientRequest, handler: ClientHandlerType, exchange: _Exchange, attempt: Attempt
     ) -> tuple[ClientResponse, Attempt]:
         while True:
             response = None
@@ -233,7 +251,7 @@ def _direct(request: ClientRequest, attempt: Attempt) -> None:
     request.url = URL.build(scheme=url.scheme, authority=authority, path=path, query_string=query, encoded=True)
     request.headers = request.headers.copy()
     attempt.set_headers(request.headers)
-    if _bypasses_proxy(request):
+    if request.proxy is not None and _bypasses_proxy(request):
         request.proxy = None
 
 

@@ -14,6 +14,7 @@ from typing import Any
 
 from quorate import _context, _loop, _provider
 from quorate._async import AsyncClient
+from quorate._base import BaseClient
 from quorate._errors import QuorateError
 from quorate._lifespan import Application as Application
 from quorate._lifespan import Message as Message
@@ -22,7 +23,6 @@ from quorate._lifespan import Registered
 from quorate._lifespan import Scope as Scope
 from quorate._lifespan import Send as Send
 from quorate._listing import Listing
-from quorate._quorate import Admission
 from quorate._served import Served
 from quorate._sync import Client
 from quorate._values import Labels
@@ -30,6 +30,7 @@ from quorate._values import Labels
 __all__ = ["Middleware", "register"]
 
 _NAMES = {name.encode(): name for name in _provider.HEADERS}
+_START = ("http.response.start", "websocket.http.response.start")
 _BODY = ("http.response.body", "http.response.pathsend")
 
 
@@ -59,106 +60,106 @@ class Middleware:
         """``client``: by default that of ``register`` or ``quorate.starlette.lifespan``. The options are those of
         ``quorate.wsgi.Middleware``; their functions get the request's scope."""
         self._app = app
-        self._client = client
-        self._provider = _provider.Provider(
-            service, self._client_of, _header, labels, lane, entry, trust_caller_header, exempt
-        )
+        self._provider = _Provider(service, client, labels, lane, entry, trust_caller_header, exempt)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] not in ("http", "websocket"):
             return await self._app(scope, receive, send)
-        provider, path = self._provider, _path(scope)
-        served = Served(provider.service)
-        try:
-            client = None if path in provider.exempt else self._client_of(scope)
-            if scope["type"] == "http":
-                served.client = client
-            if client and (waiting := provider.waiting(client)):
-                await _loop.run(waiting)
-        except QuorateError as error:
-            return await _reject(scope, send, _provider.rejection(error, served))
+        provider = self._provider
         own: dict[str, str] = {}
-        others = []
-        for header in scope["headers"]:
-            if name := _NAMES.get(header[0]):
-                value = header[1].decode("latin-1")
-                own[name] = f"{own[name]},{value}" if name in own else value
-            else:
-                others.append(header)
-        context, caller, verified, named = provider.receive(client, scope, own, _certificate(scope, receive))
-        # In place, because the middleware around this one reads what the router adds to the scope.
-        scope["headers"] = others + _encoded(own.items())
-        with _context.enter(context):
-            if client is None:
-                return await self._app(scope, receive, _responding(send, context, None, served))
-            try:
-                admission = await client.admit(
-                    provider.service,
-                    caller=caller,
-                    method=scope.get("method", "GET"),
-                    path=_provider.encoded_path(path.encode(errors="replace")),
-                    labels=provider.labels(scope) if provider.labels else None,
-                    headers=named or None,
-                    verified=verified,
-                )
-            except QuorateError as error:
-                return await _reject(scope, send, _provider.rejection(error, served))
-            try:
-                await self._app(scope, _receiving(receive, served), _responding(send, context, admission, served))
-                served.end(has_failed=served.status is None)
-            except BaseException as error:
-                # A server may cancel the handler of a caller that has left.
-                served.end(has_failed=isinstance(error, Exception))
-                raise
-            finally:
-                admission.release()
+        for key, value in scope["headers"]:
+            if name := _NAMES.get(key):
+                if name in own:
+                    own[name] += f",{value.decode('latin-1')}"
+                    # Frameworks differ in which of the values they would read.
+                    provider.set_header(scope, name, own[name])
+                else:
+                    own[name] = value.decode("latin-1")
+        request = _Request(provider.service, scope, receive, send)
+        is_exempt = bool(provider.exempt) and _path(scope) in provider.exempt
+        certificate = _certificate(scope, receive)
+        try:
+            while not (context := provider.begin(request, scope, own, certificate, is_exempt)):
+                await _loop.run(provider.wait(scope))
+        except QuorateError as error:
+            return await _reject(scope, send, _provider.rejection(error, request))
+        entered = _context.enter(context)
+        try:
+            await self._app(scope, request.receive, request.send)
+            if request.client:
+                request.end(has_failed=request.status is None)
+        except BaseException as error:
+            # A server may cancel the handler of a caller that has left.
+            request.end(has_failed=isinstance(error, Exception))
+            raise
+        finally:
+            if request.admission:
+                request.admission.release()
+            _context.leave(*entered)
 
-    def _client_of(self, scope: Scope) -> AsyncClient:
-        client = self._client or scope.get("state", {}).get("quorate")
+
+class _Provider(_provider.Provider[Scope]):
+    def client_of(self, request: Scope) -> BaseClient:
+        client = self._client or request.get("state", {}).get("quorate")
         if client is None:
             raise RuntimeError("quorate.asgi.Middleware has no client: pass client=, or use quorate.starlette.lifespan")
         return client() if callable(client) else client
 
+    def header(self, request: Scope, name: str) -> str:
+        wanted = name.encode()
+        return b",".join([value for key, value in request["headers"] if key == wanted]).decode("latin-1")
 
-def _receiving(receive: Receive, served: Served) -> Receive:
-    """Ends the request when its caller leaves, because the exception that may follow is no failure."""
+    def set_header(self, request: Scope, name: str, value: str) -> None:
+        # In place, because the middleware around this one reads what the router adds to the scope.
+        others = [header for header in request["headers"] if header[0] != name.encode()]
+        request["headers"] = others + _encoded([(name, value)])
 
-    async def receiving() -> Message:
-        message = await receive()
+    def target(self, request: Scope) -> tuple[str, bytes]:
+        return request.get("method", "GET"), _path(request).encode(errors="replace")
+
+
+class _Request(Served):
+    def __init__(self, service: str, scope: Scope, receive: Receive, send: Send) -> None:
+        super().__init__(service)
+        self._is_http, self._receive, self._send = scope["type"] == "http", receive, send
+
+    @property
+    def transport(self) -> object:
+        """For ``_certificate``, in a middleware further in."""
+        return _transport(self._receive)
+
+    def end(self, has_failed: bool = False) -> None:
+        """A WebSocket is admitted, but not reported."""
+        if self._is_http:
+            super().end(has_failed)
+
+    async def receive(self) -> Message:
+        """Ends the request when its caller leaves, because the exception that may follow is no failure."""
+        message = await self._receive()
         if message["type"] == "http.disconnect":
-            served.end()
+            self.end()
         return message
 
-    # For `_certificate`, in a middleware further in.
-    receiving.__self__ = getattr(receive, "__self__", None)  # type: ignore[attr-defined]
-    return receiving
-
-
-def _responding(send: Send, context: _context.CallContext, admission: Admission | None, served: Served) -> Send:
-    """Marks a response that passes a refusal on, and releases the admission at its end, before any background task."""
-
-    async def responding(message: Message) -> None:
-        if message["type"].endswith("http.response.start"):
-            status, was_refused = message["status"], _provider.was_refused(context)
-            headers: list[tuple[bytes, bytes]] = []
-            if was_refused or status >= 400:
+    async def send(self, message: Message) -> None:
+        """Marks a response that passes a refusal on, and releases the slot at its end, before any background task."""
+        if message["type"] in _START:
+            status, headers = message["status"], []
+            if status >= 400:
                 # They may be an iterator.
                 headers += message.get("headers", ())
-                if was_refused:
-                    headers += _encoded(_provider.marks(status, (name.decode("latin-1") for name, _ in headers)))
                 message = {**message, "headers": headers}
-            served.respond(status, headers)
+            if mark := self.respond(status, headers):
+                headers += _encoded(mark)
         try:
-            await send(message)
+            await self._send(message)
         except OSError:
             # The caller has left.
-            served.end()
+            self.end()
             raise
-        if admission and message["type"] in _BODY and not message.get("more_body"):
-            served.end()
-            admission.release()
-
-    return responding
+        if message["type"] in _BODY and not message.get("more_body"):
+            self.end()
+            if self.admission:
+                self.admission.release()
 
 
 def _path(scope: Scope) -> str:
@@ -168,23 +169,20 @@ def _path(scope: Scope) -> str:
     return (path.removeprefix(root) or "/") if f"{path}/".startswith(f"{root}/") else path
 
 
-def _header(scope: Scope, name: str) -> str:
-    """The values of a repeated header are joined, as WSGI servers do."""
-    wanted = name.encode()
-    return b",".join(value for key, value in scope["headers"] if key == wanted).decode("latin-1")
-
-
 def _encoded(headers: Iterable[tuple[str, str]]) -> list[tuple[bytes, bytes]]:
     return [(name.encode(), value.encode("latin-1", "replace")) for name, value in headers if value]
+
+
+def _transport(receive: Receive) -> Any:
+    """uvicorn lacks the TLS extension, but its ``receive`` is a method of the object that has the transport."""
+    return getattr(getattr(receive, "__self__", None), "transport", None)
 
 
 def _certificate(scope: Scope, receive: Receive) -> _provider.Certificate:
     tls = (scope.get("extensions") or {}).get("tls") or {}
     for pem in tls.get("client_cert_chain") or ():
         return b"" if tls.get("client_cert_error") else _provider.certificate_from_pem(pem)
-    # uvicorn lacks the TLS extension, but its `receive` is a method of the object that has the transport.
-    transport = getattr(getattr(receive, "__self__", None), "transport", None)
-    if transport is not None:
+    if (transport := _transport(receive)) is not None:
         connection = transport.get_extra_info("ssl_object")
         return None if connection is None else _provider.certificate_of(connection)
     # With X-Forwarded-Proto, the scheme can be the peer's claim.

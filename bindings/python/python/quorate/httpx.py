@@ -33,7 +33,7 @@ from quorate._async import AsyncClient
 from quorate._body import is_in_memory
 from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._exchange import Attempt, Exchange, Options
 from quorate._hedge import Race
 from quorate._http import Classify, IsService
 from quorate._httpx_race import Sender, run_race
@@ -95,26 +95,25 @@ class Transport(httpx.BaseTransport):
         host = _service(request, self._is_service)
         if host is None:
             return self._transports.for_url(request.url).handle_request(request)
-        instrumented = _is_instrumented(self._transports.direct)
-        exchange = Exchange(self._options, _described(request), instrumented)
+        exchange, client = _Exchange(self._options, request, self._transports.direct), self._client
         try:
-            attempt = exchange.begin(self._client, host, _connect_timeout(request))
+            attempt = exchange.begin(client, host) or exchange.find(client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
-        delay = _hedge_delay(exchange, request)
-        if delay is None:
-            return self._send(request, host, exchange, instrumented, None, attempt)[0]
-        return run_race(exchange, delay, attempt, partial(self._send, request, host, exchange, instrumented))
+        # Two attempts cannot read one stream at once.
+        if (delay := exchange.hedge_delay) is None or not isinstance(request.stream, httpx.ByteStream):
+            return self._send(request, host, exchange, None, attempt)[0]
+        return run_race(exchange, delay, attempt, partial(self._send, request, host, exchange))
 
     def _send(
-        self, request: httpx.Request, host: str, exchange: Exchange, instrumented: bool, sender: Sender | None, attempt: Attempt
+        self, request: httpx.Request, host: str, exchange: _Exchange, sender: Sender | None, attempt: Attempt
     ) -> tuple[httpx.Response, Attempt]:
         while True:
-            timeouts, response = _Timeouts(request, attempt), None
+            response = None
             try:
-                directed = _directed(request, host, attempt, timeouts)
+                directed = _directed(request, host, attempt)
                 _follow_upload(directed, attempt)
-                if instrumented:
+                if exchange.is_instrumented:
                     directed.extensions["trace"] = _annotating(request, attempt)
                 if sender:
                     sender.follow(directed, attempt)
@@ -124,7 +123,6 @@ class Transport(httpx.BaseTransport):
                 if sender:
                     sender.check()
                 attempt.responded(response.status_code, response.headers)
-                timeouts.deadline = attempt.deadline
                 body = _Body(response, attempt)
                 content = body.read_ahead(response) if exchange.inspects(attempt) else None
                 retry = _after_response(exchange, attempt, response, content)
@@ -179,30 +177,29 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         host = _service(request, self._is_service)
         if host is None:
             return await self._transports.for_url(request.url).handle_async_request(request)
-        instrumented = _is_instrumented(self._transports.direct)
-        exchange = Exchange(self._options, _described(request), instrumented)
+        exchange, client = _Exchange(self._options, request, self._transports.direct), self._client
         try:
-            attempt = await exchange.begin_async(self._client, host, _connect_timeout(request))
+            attempt = exchange.begin(client, host) or await exchange.find_async(client, host, _connect_timeout(request))
         except QuorateError as error:
             raise _not_connected(error, request) from error
-        delay = _hedge_delay(exchange, request)
-        if delay is None:
-            return (await self._send(request, host, exchange, instrumented, None, attempt))[0]
+        # Two attempts cannot read one stream at once.
+        if (delay := exchange.hedge_delay) is None or not isinstance(request.stream, httpx.ByteStream):
+            return (await self._send(request, host, exchange, None, attempt))[0]
         race = Race(httpx.Response.aclose)
-        send = partial(self._send, request, host, exchange, instrumented, race)
+        send = partial(self._send, request, host, exchange, race)
         return await race.run(exchange, delay, attempt, send)
 
     async def _send(
-        self, request: httpx.Request, host: str, exchange: Exchange, instrumented: bool, race: Race[httpx.Response] | None, attempt: Attempt
+        self, request: httpx.Request, host: str, exchange: _Exchange, race: Race[httpx.Response] | None, attempt: Attempt
     ) -> tuple[httpx.Response, Attempt]:
         while True:
-            timeouts, response = _Timeouts(request, attempt), None
+            response = None
             try:
-                directed = _directed(request, host, attempt, timeouts)
+                directed = _directed(request, host, attempt)
                 if not is_in_memory(_body_source(directed.stream)):
                     assert isinstance(directed.stream, httpx.AsyncByteStream)
                     directed.stream = _AsyncUpload(directed.stream, attempt)
-                if instrumented:
+                if exchange.is_instrumented:
                     directed.extensions["trace"] = _async_annotating(request, attempt)
                 transport = self._transports.for_instance(request.url, directed.url)
                 if race and isinstance(transport, httpx.AsyncHTTPTransport):
@@ -212,7 +209,6 @@ class AsyncTransport(httpx.AsyncBaseTransport):
                     sending = transport.handle_async_request(directed)
                     response = await _within(limit and limit + _GRACE, sending)
                 attempt.responded(response.status_code, response.headers)
-                timeouts.deadline = attempt.deadline
                 body = _AsyncBody(response, attempt)
                 content = await body.read_ahead(response) if exchange.inspects(attempt) else None
                 retry = _after_response(exchange, attempt, response, content)
@@ -234,16 +230,37 @@ class AsyncTransport(httpx.AsyncBaseTransport):
             await transport.aclose()
 
 
+class _Exchange(Exchange[httpx.Request]):
+    def __init__(self, options: Options, request: httpx.Request, transport: object) -> None:
+        if module := sys.modules.get("opentelemetry.instrumentation.httpx"):
+            self.is_instrumented = _is_instrumented(module, transport)
+        super().__init__(options, request, request.method, _body_source(request.stream))
+
+    def header(self, name: str) -> str | None:
+        wanted, joined = name.encode(), None
+        for key, value in self.request.headers.raw:
+            if key.lower() == wanted:
+                joined = value if joined is None else joined + b", " + value
+        return None if joined is None else joined.decode("latin-1")
+
+    def path(self) -> str:
+        return self.request.url.raw_path.partition(b"?")[0].decode()
+
+    def url(self) -> str:
+        return str(self.request.url)
+
+
 class _Timeouts(Mapping[str, float | None]):
     """The request's timeouts, narrowed to the policy's deadline at the moment when each is read:
     connecting, writing and reading thus share one limit."""
 
     def __init__(self, request: httpx.Request, attempt: Attempt) -> None:
         self._own: dict[str, float | None] = {**_NO_TIMEOUTS, **request.extensions.get("timeout", {})}
-        self.deadline = attempt.head_deadline
+        self._attempt = attempt
 
     def __getitem__(self, phase: str) -> float | None:
-        return self.deadline.narrow(self._own[phase])
+        attempt = self._attempt
+        return (attempt.head_deadline if attempt.status is None else attempt.deadline).narrow(self._own[phase])
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._own)
@@ -274,11 +291,6 @@ class _AsyncUpload(httpx.AsyncByteStream):
             yield part
             self._attempt.waits_for_caller = True
         self._attempt.waits_for_caller = False
-
-
-def _hedge_delay(exchange: Exchange, request: httpx.Request) -> float | None:
-    # Two attempts cannot read one stream at once.
-    return exchange.hedge_delay() if isinstance(request.stream, httpx.ByteStream) else None
 
 
 def _follow_queue(request: httpx.Request, race: Race[httpx.Response]) -> None:
@@ -416,15 +428,6 @@ def _service(request: httpx.Request, is_service: IsService) -> str | None:
     return host if request.url.port is None and is_service(host) else None
 
 
-def _described(request: httpx.Request) -> Request:
-    headers: dict[str, str] = {}
-    for key, raw in request.headers.raw:
-        name, value = key.decode("latin-1").lower(), raw.decode("latin-1")
-        headers[name] = f"{headers[name]}, {value}" if name in headers else value
-    path, body = request.url.raw_path.partition(b"?")[0].decode(), _body_source(request.stream)
-    return Request(request, request.method, request.url, path, headers, "latin-1", body)
-
-
 def _body_source(stream: object) -> object:
     if isinstance(stream, httpx.ByteStream):
         return b"".join(stream)
@@ -439,11 +442,8 @@ def _body_source(stream: object) -> object:
     return stream
 
 
-def _is_instrumented(transport: object) -> bool:
+def _is_instrumented(module: object, transport: object) -> bool:
     """Whether OpenTelemetry's instrumentation of httpx starts a span in this transport."""
-    module = sys.modules.get("opentelemetry.instrumentation.httpx")
-    if module is None:
-        return False
     if isinstance(transport, (httpx.HTTPTransport, httpx.AsyncHTTPTransport)):
         instrumentor = getattr(module, f"{httpx.__name__.upper()}ClientInstrumentor", None)
         return bool(instrumentor and instrumentor().is_instrumented_by_opentelemetry)
@@ -506,28 +506,23 @@ def _at(url: httpx.URL, address: str) -> httpx.URL:
     return moved
 
 
-def _directed(
-    request: httpx.Request, service: str, attempt: Attempt, timeouts: _Timeouts
-) -> httpx.Request:
-    directed = httpx.Request(
-        request.method,
-        _at(request.url, attempt.address),
-        headers=request.headers,
-        stream=request.stream,
-        # A certificate is the service's, not the instance's.
-        extensions={"sni_hostname": service, **request.extensions},
-    )
+def _directed(request: httpx.Request, service: str, attempt: Attempt) -> httpx.Request:
+    directed = object.__new__(httpx.Request)
+    directed.__dict__ = vars(request).copy()
+    directed.url, directed.headers = _at(request.url, attempt.address), request.headers.copy()
+    # A certificate is the service's, not the instance's.
+    directed.extensions = {"sni_hostname": service, **request.extensions}
     if isinstance(request.stream, httpx.ByteStream):
         # A wrapped transport may use its `content`.
         directed.read()
     attempt.set_headers(directed.headers)
     if attempt.head_deadline.at is not None:
-        directed.extensions["timeout"] = timeouts
+        directed.extensions["timeout"] = _Timeouts(request, attempt)
     return directed
 
 
 def _after_response(
-    exchange: Exchange, attempt: Attempt, response: httpx.Response, content: bytes | None
+    exchange: _Exchange, attempt: Attempt, response: httpx.Response, content: bytes | None
 ) -> Attempt | None:
     retry = exchange.after_response(attempt, content)
     if response.is_closed:

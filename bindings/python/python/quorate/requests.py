@@ -24,12 +24,13 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, cast
-from urllib.parse import urlsplit, urlunsplit
+from urllib.parse import urlsplit
 
 import requests
 from requests.adapters import HTTPAdapter
+from requests.structures import CaseInsensitiveDict
 from requests.utils import get_environ_proxies, select_proxy, should_bypass_proxies
 from urllib3.exceptions import (
     ClosedPoolError,
@@ -45,7 +46,7 @@ from quorate import _http, _read_ahead
 from quorate._body import is_in_memory
 from quorate._deadline import EXPIRED, read_until, send_until
 from quorate._errors import QuorateError, QuorateTimeoutError
-from quorate._exchange import Attempt, Exchange, Options, Request
+from quorate._exchange import Attempt, Exchange, Options
 from quorate._http import Classify, IsService
 from quorate._quorate import MAX_INSPECTED_BYTES
 from quorate._sync import Client
@@ -98,8 +99,8 @@ class Adapter(HTTPAdapter):
     ) -> requests.Response:
         self._owner.claim(super().close)
         url = urlsplit(request.url or "")
-        host = url.hostname
-        if host is None or url.port is not None or not self._is_service(host):
+        host = _host(url.netloc)
+        if host is None or not self._is_service(host):
             return super().send(request, stream, timeout, verify, cert, proxies)
         if url.scheme != "http":
             raise requests.exceptions.InvalidSchema(
@@ -107,9 +108,9 @@ class Adapter(HTTPAdapter):
                 "use quorate.httpx for https",
                 request=request,
             )
-        exchange = Exchange(self._options, _described(request, url.path))
+        exchange, client = _Exchange(self._options, request, request.method or "", request.body), self._client
         try:
-            attempt = exchange.begin(self._client, host, _connect_timeout(timeout))
+            attempt = exchange.begin(client, host) or exchange.find(client, host, _connect_timeout(timeout))
         except QuorateTimeoutError as error:
             raise requests.ConnectTimeout(error, request=request) from error
         except QuorateError as error:
@@ -117,17 +118,18 @@ class Adapter(HTTPAdapter):
         while True:
             self._note_use(attempt.address)
             # `request.copy()` would also copy every cookie of the session.
-            directed, response = requests.PreparedRequest(), None
-            vars(directed).update(vars(request), headers=request.headers.copy())
-            directed.url = urlunsplit((url.scheme, attempt.address, *url[2:]))
-            directed.headers.setdefault("Host", host)
+            directed, response = object.__new__(requests.PreparedRequest), None
+            directed.__dict__ = vars(request).copy()
+            directed.url = f"http://{attempt.address}{url.path}{url.query and '?'}{url.query}"
+            directed.headers = _with_host(request.headers, host)
             attempt.set_headers(directed.headers)
             direct = proxies and _bypasses_proxy(request.url or "", directed.url, proxies)
             if direct:
                 directed.headers.pop("Proxy-Authorization", None)
             try:
                 narrowed = _narrowed(timeout, attempt)
-                _follow_upload(directed, attempt)
+                if directed.body is not None:
+                    _follow_upload(directed, attempt)
                 try:
                     with attempt.sending():
                         response = super().send(
@@ -174,13 +176,35 @@ class Adapter(HTTPAdapter):
                     del pools[key]
 
 
-def _described(request: requests.PreparedRequest, path: str) -> Request:
-    headers = {
-        name.lower(): value.decode("latin-1") if isinstance(value, bytes) else value
-        for name, value in request.headers.items()
-    }
-    method, url = request.method or "", request.url or ""
-    return Request(request, method, url, path, headers, "latin-1", request.body)
+class _Exchange(Exchange[requests.PreparedRequest]):
+    def header(self, name: str) -> str | None:
+        value = self.request.headers.get(name)
+        return value.decode("latin-1") if isinstance(value, bytes) else value
+
+    def path(self) -> str:
+        return urlsplit(self.url()).path
+
+    def url(self) -> str:
+        return self.request.url or ""
+
+
+@lru_cache(maxsize=1024)
+def _host(authority: str) -> str | None:
+    """The host of a URL that has no port."""
+    url = urlsplit(f"//{authority}")
+    return url.hostname if url.port is None else None
+
+
+def _with_host(headers: CaseInsensitiveDict[Any], host: str) -> CaseInsensitiveDict[Any]:
+    """A copy of the headers, with ``Host`` unless they have it."""
+    copy: Any = object.__new__(CaseInsensitiveDict)
+    try:
+        # The public way calls several Python functions for each header.
+        copy._store = cast(Any, headers)._store.copy()
+        copy._store.setdefault("host", ("Host", host))
+    except AttributeError:
+        return CaseInsensitiveDict({"Host": host, **headers})
+    return cast("CaseInsensitiveDict[Any]", copy)
 
 
 def _inspected(response: requests.Response, attempt: Attempt) -> bytes | None:

@@ -1,6 +1,6 @@
 """Registration and provider middleware for Django, Flask and any other WSGI application.
 
-    application = quorate.wsgi.Middleware(application, client, "shop")
+    application = quorate.wsgi.Middleware(application, service="shop", client=client)
     application = quorate.wsgi.register(application, client, "shop", 8080)
 
 The middleware enforces the caller lists and limits of the service's policy with 403 and 429, and keeps each request's
@@ -16,9 +16,9 @@ from itertools import chain
 from typing import Any, TypeVar
 
 from quorate import _context, _draining, _provider, _serving
+from quorate._base import BaseClient
 from quorate._errors import QuorateError
 from quorate._listing import Listing, Wrapper
-from quorate._quorate import Admission
 from quorate._served import Served
 from quorate._sync import Client
 from quorate._values import Labels
@@ -85,22 +85,22 @@ class Middleware:
         ``exempt``: paths that are always admitted and not reported as served, such as that of a health check.
         """
         self._app = app
-        self._client = client
-        self._provider = _provider.Provider(
-            service, self._client_of, _header, labels, lane, entry, trust_caller_header, exempt
-        )
+        self._provider = _Provider(service, client, labels, lane, entry, trust_caller_header, exempt)
 
     def __call__(self, environ: Environ, start_response: Any) -> Iterable[bytes]:
-        served = Served(self._provider.service)
+        provider = self._provider
+        response = _Response(provider.service)
+        own = {name: environ[key] for name, key in _KEYS if key in environ}
+        is_exempt = bool(provider.exempt) and _path(environ) in provider.exempt
         try:
-            context, admission = self._admit(environ, served)
+            while not (context := provider.begin(response, environ, own, _certificate(environ), is_exempt)):
+                provider.wait(environ).wait()
         except QuorateError as error:
-            rejection = _provider.rejection(error, served)
+            rejection = _provider.rejection(error, response)
             start_response(f"{rejection.status.value} {rejection.status.phrase}", rejection.headers)
             return [] if environ["REQUEST_METHOD"] == "HEAD" else [rejection.body]
-        response = _Response(context, admission, served)
         try:
-            body = response.start(self._app, environ, _marking(context, served, start_response))
+            body = response.start(context, self._app, environ, start_response)
         except BaseException:
             response.close()
             raise
@@ -109,50 +109,30 @@ class Middleware:
             with suppress(AttributeError):
                 body.close = response.close  # type: ignore[attr-defined]
                 return body
-        response.body = body
         return response
 
-    def _admit(self, environ: Environ, served: Served) -> tuple[_context.CallContext, Admission | None]:
-        provider = self._provider
-        path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
-        client = served.client = None if path in provider.exempt else self._client_of(environ)
-        if client and (waiting := provider.waiting(client)):
-            waiting.wait()
-        own = {name: environ[key] for name, key in _KEYS.items() if key in environ}
-        context, caller, verified, named = provider.receive(client, environ, own, _certificate(environ))
-        for name, value in own.items():
-            if value:
-                environ[_KEYS[name]] = value
-            else:
-                environ.pop(_KEYS[name], None)
-        if not client:
-            return context, None
-        return context, client.admit(
-            provider.service,
-            caller=caller,
-            method=environ["REQUEST_METHOD"],
-            path=_provider.encoded_path(path.encode("latin-1", "replace")),
-            labels=provider.labels(environ) if provider.labels else None,
-            headers=named or None,
-            verified=verified,
-        )
 
-    def _client_of(self, _: Environ) -> Client:
+class _Provider(_provider.Provider[Environ]):
+    def client_of(self, request: Environ) -> BaseClient:
+        if self._client is None:
+            raise RuntimeError("quorate.wsgi.Middleware has no client: pass client=")
         return self._client() if callable(self._client) else self._client
 
+    def header(self, request: Environ, name: str) -> str:
+        return str(request.get(_key(name), ""))
 
-def _marking(context: _context.CallContext, served: Served, start_response: Callable[..., T]) -> Callable[..., T]:
-    """Notes the status, and marks a response that passes a refusal on."""
+    def set_header(self, request: Environ, name: str, value: str) -> None:
+        if value:
+            request[_key(name)] = value
+        else:
+            request.pop(_key(name), None)
 
-    def marking(status: str, headers: list[tuple[str, str]], *more: Any, **named: Any) -> T:
-        if _provider.was_refused(context):
-            headers = [*headers, *_provider.marks(int(status[:3]), (name for name, _ in headers))]
-        write = start_response(status, headers, *more, **named)
-        if status[:3].isdigit():
-            served.respond(int(status[:3]), headers)
-        return write
+    def target(self, request: Environ) -> tuple[str, bytes]:
+        return request["REQUEST_METHOD"], _path(request).encode("latin-1", "replace")
 
-    return marking
+
+def _path(environ: Environ) -> str:
+    return f"{environ.get('SCRIPT_NAME', '')}{environ.get('PATH_INFO', '')}"
 
 
 def _key(header: str) -> str:
@@ -160,58 +140,58 @@ def _key(header: str) -> str:
     return key if key in ("CONTENT_TYPE", "CONTENT_LENGTH") else f"HTTP_{key}"
 
 
-_KEYS = {name: _key(name) for name in _provider.HEADERS}
+_KEYS = [(name, _key(name)) for name in _provider.HEADERS]
 
 
-def _header(environ: Environ, name: str) -> str:
-    return str(environ.get(_key(name), ""))
-
-
-class _Response:
+class _Response(Served):
     """The server reads the body after the application has returned, so the context is entered for each step.
 
     A copy of the thread's whole context would also separate Flask's variables, which its test client relies on."""
 
-    body: Iterable[bytes]
+    _close: Callable[[], object] | None = None
 
-    def __init__(self, context: _context.CallContext, admission: Admission | None, served: Served) -> None:
-        self._served = served
-        self._context = context
-        self._admission = admission
-        self._close: Callable[[], object] | None = None
+    def start(
+        self, context: _context.CallContext, app: Application, environ: Environ, start_response: Any
+    ) -> Iterable[bytes]:
+        self._context, self._start_response = context, start_response
+        self._body = self._run(app, environ, self._respond)
+        self._close = getattr(self._body, "close", None)
+        return self._body
 
-    def start(self, app: Application, environ: Environ, start_response: Any) -> Iterable[bytes]:
-        body = self._run(app, environ, start_response)
-        self._close = getattr(body, "close", None)
-        return body
+    def _respond(self, status: str, headers: list[tuple[str, str]], *more: Any, **named: Any) -> Any:
+        if status[:3].isdigit() and (mark := self.respond(int(status[:3]), headers)):
+            headers = [*headers, *mark]
+        return self._start_response(status, headers, *more, **named)
 
     def __iter__(self) -> Iterator[bytes]:
         # `chain` calls the body's `__iter__` within the first step.
-        parts = chain(self.body)
+        parts = chain(self._body)
         while (part := self._run(next, parts, None)) is not None:
             yield part
 
     def close(self) -> None:
-        self._served.end()
+        self.end()
         close, self._close = self._close, None
         try:
             if close:
                 self._run(close)
         finally:
-            if self._admission:
-                self._admission.release()
+            if self.admission:
+                self.admission.release()
 
     def _run(self, step: Callable[..., T], *arguments: Any) -> T:
-        with _context.enter(self._context):
-            try:
-                result = step(*arguments)
-            except BaseException:
-                self._served.end(has_failed=True)
-                raise
+        entered = _context.enter(self._context)
+        try:
+            result = step(*arguments)
             # A generator may yield inside a `call_context` block.
             context, baggage = _context.current(), _context.current_baggage()
             self._context = context if baggage == context.baggage else replace(context, baggage=baggage)
             return result
+        except BaseException:
+            self.end(has_failed=True)
+            raise
+        finally:
+            _context.leave(*entered)
 
 
 def _certificate(environ: Environ) -> _provider.Certificate:

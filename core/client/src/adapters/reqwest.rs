@@ -189,10 +189,9 @@ async fn service_of(
     host: &str,
     timeout: Option<Duration>,
 ) -> Result<ServiceHandle, Error> {
-    let host = client.service(host)?;
-    match host.match_host()? {
-        Some(name) => client.service(&name),
-        None => client.service(&host.find_host(timeout).await?),
+    match client.service(host)?.into_matched()? {
+        Some(service) => Ok(service),
+        None => client.service(&client.service(host)?.find_host(timeout).await?),
     }
 }
 

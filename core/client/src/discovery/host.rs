@@ -40,26 +40,40 @@ impl ServiceHandle {
     /// [`ErrorCode::InvalidArgument`] if several services with instances match.
     #[doc(hidden)]
     pub fn match_host(&self) -> Result<Option<String>, Error> {
+        Ok(self.matching()?.map(|found| found.key.name().to_owned()))
+    }
+
+    /// As [`match_host`](Self::match_host), for an adapter that goes on to call the service.
+    ///
+    /// # Errors
+    /// As there.
+    #[doc(hidden)]
+    pub fn into_matched(self) -> Result<Option<Self>, Error> {
+        Ok((self.matching()?).map(|found| Self::new(found, self.client)))
+    }
+
+    fn matching(&self) -> Result<Option<Arc<Service>>, Error> {
         let service = &self.service;
         service.note_use(service.now());
         let names = service.spellings.names.load();
         let Some(names) = names.as_deref() else {
             return Ok(None);
         };
-        let mut matches = names.iter().filter(|name| {
-            let found = self.client.session.find(name);
-            found.is_some_and(|found| !found.published().instances.is_empty())
-        });
+        let mut matches = (names.iter())
+            .filter_map(|name| self.client.session.find(name))
+            .filter(|found| !found.published().instances.is_empty());
         match (matches.next(), matches.next()) {
             (Some(one), Some(other)) => Err(Error::new(
                 ErrorCode::InvalidArgument,
                 format!(
-                    "host {} is ambiguous: URLs ignore letter case, and the services {one} and \
-                     {other} both have instances; rename one, or pick from it by name",
-                    service.key.name()
+                    "host {} is ambiguous: URLs ignore letter case, and the services {} and \
+                     {} both have instances; rename one, or pick from it by name",
+                    service.key.name(),
+                    one.key.name(),
+                    other.key.name()
                 ),
             )),
-            (found, _) => Ok(found.map(ToString::to_string)),
+            (found, _) => Ok(found),
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_balance::{Endpoint, Moment, Outcome, PickContext, PickHandle, Why};
 use quorate_policy::router::{self, CallRules, Fallback, RouteFacts, Unrouted};
-use quorate_policy::{Call, RetryOn};
+use quorate_policy::{Call, Policy, RetryOn};
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey, worker};
 
 use super::hedging::Entrant;
@@ -122,6 +122,10 @@ impl ServiceHandle {
         policy
             .as_ref()
             .map_or_else(Vec::new, |policy| policy.headers.routes.clone())
+    }
+
+    pub(crate) fn policy(&self) -> Option<Arc<Policy>> {
+        self.service.policy.load_full()
     }
 
     /// Whether the service can afford one more retry; takes it out of the budget if so.

@@ -1,5 +1,6 @@
 //! The attempts of one request: the instances that it has tried, the time that it has left, and the retry decision.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_balance::{MAX_REPICKS, Outcome};
@@ -68,6 +69,46 @@ impl Attempts {
             race: None,
             is_of_partition: false,
         }
+    }
+
+    /// Makes the first pick, and reads no more of the request than that needs.
+    ///
+    /// `describe` gets the [headers to read](ServiceHandle::routing_headers), and is called only if the service has a
+    /// policy, the adapter hedges, or the request `has_labels`. Since that can change, call
+    /// [`describe`](Self::describe) before any later pick.
+    ///
+    /// # Errors
+    /// The outer one is that of `describe`, and the inner one that of [`pick`](Self::pick).
+    pub fn begin<E>(
+        &mut self,
+        has_labels: bool,
+        mut describe: impl FnMut(&[String]) -> Result<OwnedCall, E>,
+    ) -> Result<Result<Pick, Error>, E> {
+        let is_needed = has_labels || self.offer.is_some_and(|offer| offer.by_default);
+        let mut policy = self.service.policy();
+        loop {
+            if is_needed || policy.is_some() {
+                self.call = describe(policy.as_ref().map_or(&[], |policy| &policy.headers.routes))?;
+            }
+            let pick = self.pick();
+            // A policy that has arrived meanwhile may have routed by parts that were not read.
+            let latest = self.service.policy();
+            if latest.as_ref().map(Arc::as_ptr) == policy.as_ref().map(Arc::as_ptr) {
+                return Ok(pick);
+            }
+            (policy, self.first, self.race) = (latest, None, None);
+        }
+    }
+
+    /// Replaces the request's description; see [`begin`](Self::begin).
+    pub fn describe(&mut self, call: OwnedCall) {
+        self.call = call;
+    }
+
+    /// The service that is called.
+    #[must_use]
+    pub fn service(&self) -> &ServiceHandle {
+        &self.service
     }
 
     /// Declares, before the first pick, that the adapter can run two attempts at once. Without that, a policy's

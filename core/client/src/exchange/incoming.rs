@@ -2,8 +2,8 @@
 
 use quorate_policy::{Call, Policy};
 
-use super::header_text;
-use crate::{Client, caller_of_certificate_der};
+use super::{OwnedCall, header_text};
+use crate::{Admission, Client, Refusal, caller_of_certificate_der};
 
 /// A longer header is not propagated. The same bound as for the baggage.
 const MAX_PROPAGATED_BYTES: usize = 8192;
@@ -29,6 +29,22 @@ pub struct Received {
     pub is_verified: bool,
     /// The headers for the calls that the request causes, unless they have such a header themselves.
     pub propagated: Vec<(String, String)>,
+}
+
+/// The result of [`Client::begin_serving`].
+#[derive(Default)]
+pub struct Begun {
+    /// The caller, and the headers to propagate.
+    pub received: Received,
+    /// Whether the policy has yet to arrive. Unless the request is exempt, await
+    /// [`policy_known`](Client::policy_known) and begin again.
+    pub is_early: bool,
+    /// The refusal, or the admission if the request's end has to release it.
+    pub decision: Option<Result<Admission, Refusal>>,
+}
+
+fn header_names(policy: &Policy) -> Vec<String> {
+    [&*policy.headers.limits, &*policy.headers.propagated].concat()
 }
 
 impl Incoming<'_> {
@@ -58,6 +74,47 @@ impl Incoming<'_> {
 }
 
 impl Client {
+    /// Reads a request and, if it `admits`, applies the caller lists and limits, all from memory.
+    ///
+    /// `incoming` needs only the claimed caller. If the service has a policy, `describe` gets the names of the headers
+    /// to read, and returns those with the method, the path and the labels.
+    ///
+    /// # Errors
+    /// That of `describe`.
+    #[doc(hidden)]
+    pub fn begin_serving<E>(
+        &self,
+        service: &str,
+        incoming: Incoming<'_>,
+        admits: bool,
+        describe: impl FnOnce(&[String]) -> Result<OwnedCall, E>,
+    ) -> Result<Begun, E> {
+        // In this order, because both arrive at once. The admission reports a failure.
+        let known = self.with_provider(service, |provider| {
+            (provider.readiness().is_none(), provider.policy())
+        });
+        let (is_early, policy) = known.unwrap_or_default();
+        let described = policy
+            .as_ref()
+            .map(|policy| describe(&header_names(policy)));
+        let described = described.transpose()?.unwrap_or_default();
+        let call = (incoming
+            .call
+            .method(&described.method)
+            .path(&described.path))
+        .labels(&described.labels)
+        .headers(&described.headers);
+        let received = Incoming { call, ..incoming }.read(policy.as_deref());
+        let call = call.caller(&received.caller).verified(received.is_verified);
+        let decision = (admits && !is_early).then(|| self.try_admit(service, &call));
+        Ok(Begun {
+            is_early: is_early || matches!(decision, Some(None)),
+            decision: (decision.flatten())
+                .filter(|decision| decision.as_ref().map_or(true, Admission::holds_slot)),
+            received,
+        })
+    }
+
     /// The headers that a service's policy limits by or propagates. On `None`, await
     /// [`policy_known`](Self::policy_known), unless the request is exempt.
     #[doc(hidden)]
@@ -66,9 +123,11 @@ impl Client {
         let names = self.with_provider(service, |provider| {
             // The admission reports a failure.
             let _ = provider.readiness()?;
-            Some(provider.policy().map_or_else(Vec::new, |policy| {
-                [&*policy.headers.limits, &*policy.headers.propagated].concat()
-            }))
+            Some(
+                provider
+                    .policy()
+                    .map_or_else(Vec::new, |policy| header_names(&policy)),
+            )
         });
         names.unwrap_or(Some(Vec::new()))
     }

@@ -25,7 +25,7 @@ mod verdict;
 pub use attempts::{Attempts, Retry, is_idempotent};
 pub use grpc_status::GrpcStatus;
 pub use hedge::{HedgeOffer, SAFE_TO_RACE_LABEL};
-pub use incoming::{Incoming, Received};
+pub use incoming::{Begun, Incoming, Received};
 pub use quorate_policy::{header_text, latin1_header_text};
 pub use rejection::{Rejected, Rejection};
 pub use served::Served;

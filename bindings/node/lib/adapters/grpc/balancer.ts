@@ -2,6 +2,7 @@
 
 import type { ChannelOptions, experimental, ServiceConfig } from '@grpc/grpc-js';
 import { hostAndPort } from '../attempts.js';
+import { memoized } from '../memo.js';
 import { type Connection, calls, type Grpc } from './call.js';
 
 const NAME = 'quorate';
@@ -10,10 +11,11 @@ const NAME = 'quorate';
 const REPICK_INTERVAL_MS = 1_000;
 
 /** Identifies an address in the form of either Quorate or grpc-js. */
-function keyOf(address: string | { host: string; port: number }): string {
-  const { host, port } = typeof address === 'string' ? hostAndPort(address) : address;
+function keyOf({ host, port }: { host: string; port: number }): string {
   return `${host} ${port}`;
 }
+
+const keyOfAddress = memoized((address: string) => keyOf(hostAndPort(address)));
 
 /** Registers the balancer, and returns the service config that selects it. */
 export function registerBalancer(grpc: Grpc): ServiceConfig {
@@ -91,7 +93,7 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
       try {
         const address = call.choose((candidate) => this.#connection(candidate));
         if (address === null) return this.#fail(args, `no instance can be reached: ${this.#lastError}`);
-        const chosen = this.#leaves.get(keyOf(address));
+        const chosen = this.#leaves.get(keyOfAddress(address));
         if (chosen?.getConnectivityState() !== READY) return queue;
         call.send(args.metadata);
         return chosen.getPicker().pick(args);
@@ -119,7 +121,7 @@ export function registerBalancer(grpc: Grpc): ServiceConfig {
     }
 
     #connection(address: string): Connection {
-      const state = this.#leaves.get(keyOf(address))?.getConnectivityState();
+      const state = this.#leaves.get(keyOfAddress(address))?.getConnectivityState();
       if (state === undefined) return 'unknown';
       if (state === READY) return 'ready';
       return state === TRANSIENT_FAILURE ? 'failed' : 'connecting';

@@ -23,6 +23,8 @@ export type Connection = 'ready' | 'connecting' | 'failed' | 'unknown';
 /** The trailer in which a rejected call learns when to retry. */
 const PUSHBACK = 'grpc-retry-pushback-ms';
 
+const OK = native.grpcOutcome(0, '');
+
 /** How many instances without a connection a call passes over before it waits or fails. */
 const MAX_SKIPPED = 8;
 
@@ -155,6 +157,7 @@ export class ChannelCall {
         this.#hold(pick);
         break;
       }
+      this.#attempts.keep();
       if (state === 'failed') {
         pick.report('connect_fail');
         this.#unreachable = pick;
@@ -183,17 +186,21 @@ export class ChannelCall {
     const pick = this.#ended ? null : (this.#pick ?? this.#unreachable);
     this.#ended = true;
     if (pick === null) return;
-    const isMarked = textOf(metadata, REFUSED_HEADER) !== undefined;
-    const { report, forbidsRetry } = native.grpcOutcome(code, details ?? '', textOf(metadata, PUSHBACK));
-    const verdict = { ...report, status: code, isMarked };
+    const isOk = code === this.#grpc.status.OK;
+    const isMarked = !isOk && textOf(metadata, REFUSED_HEADER) !== undefined;
+    const { report, forbidsRetry } = isOk ? OK : native.grpcOutcome(code, details ?? '', textOf(metadata, PUSHBACK));
+    const verdict = { outcome: report.outcome, retryAfterMs: report.retryAfterMs, status: code, isMarked };
     // A deadline is a usual way to leave a stream. That of the policy can fire a little early.
     const hasTimeLeft = (this.#attempts.remainingMs ?? Number.POSITIVE_INFINITY) > 5;
     if (verdict.outcome === 'timeout' && this.hasMessage && hasTimeLeft) verdict.outcome = 'cancelled';
     this.#attempts.note(verdict);
     const status = this.#grpc.status[code] ?? String(code);
-    const errorType = code === this.#grpc.status.OK ? undefined : status;
-    // Without an attempt, the call has waited for a connection since its pick.
-    if (this.#attempt === undefined) pick.finish(verdict);
+    const errorType = isOk ? undefined : status;
+    if (this.#attempt === undefined) {
+      this.#attempts.keep();
+      // The call has waited for a connection since its pick.
+      pick.finish(verdict);
+    }
     (this.#attempt ?? this.#begin(pick)).end(verdict, errorType, { 'rpc.status_code': status });
     if (pick === this.#pick && !forbidsRetry) this.result = { pick, verdict };
   }
@@ -209,6 +216,7 @@ export class ChannelCall {
   }
 
   #release(): void {
+    this.#attempts.keep();
     this.#attempt?.excuse();
     this.#attempt?.end({ outcome: 'cancelled' });
     this.#attempt = undefined;

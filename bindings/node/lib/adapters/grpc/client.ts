@@ -112,6 +112,11 @@ class RetryingCall implements Call {
     return this.#call.getAuthContext();
   }
 
+  /** `AsyncResource.bind` takes a tenth of a call's time. */
+  #scoped<T>(listener: (event: T) => unknown): (event: T) => void {
+    return (event) => void this.#scope.runInAsyncScope(listener, undefined, event);
+  }
+
   #each(step: (call: Call) => void): void {
     if (this.#running.size === 0) step(this.#call);
     else for (const call of [...this.#running]) step(call);
@@ -150,31 +155,31 @@ class RetryingCall implements Call {
     this.#running.add(call);
     this.#race?.enter(runner, retried);
     const channelCall = new ChannelCall(this.#grpc, attempts, pick, () => {
-      timeouts = new Timeouts(attempts, ({ message }) => {
+      timeouts = Timeouts.of(attempts, ({ message }) => {
         call.cancelWithStatus(this.#grpc.status.DEADLINE_EXCEEDED, `quorate: ${message}`);
       });
       if (pick !== null) return;
       this.#race = Race.of(
         attempts,
-        this.#scope.bind((copy) => again(copy) || copy.release()),
+        this.#scoped((copy) => again(copy) || copy.release()),
       );
       this.#race?.enter(runner);
     });
     const metadata = own.clone();
     metadata.setOptions(Object.assign({ [CALL]: channelCall }, own.getOptions()));
     call.start(metadata, {
-      onReceiveMetadata: this.#scope.bind((received) => {
+      onReceiveMetadata: this.#scoped((received) => {
         if (!decides(undefined)) return;
         this.#committed = true;
         timeouts?.responded();
         listener.onReceiveMetadata?.(received);
       }),
-      onReceiveMessage: this.#scope.bind((message) => {
+      onReceiveMessage: this.#scoped((message) => {
         // grpc-js gives a unary call that fails a null message before its status.
         if (message === null && !this.#committed) empty = true;
         else if (decides(undefined)) listener.onReceiveMessage?.(message);
       }),
-      onReceiveStatus: this.#scope.bind((status) => {
+      onReceiveStatus: this.#scoped((status) => {
         timeouts?.stop();
         this.#running.delete(call);
         // Releases the pick of a retry that ended before the channel routed it.

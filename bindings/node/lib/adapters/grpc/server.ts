@@ -4,14 +4,7 @@ import type { Metadata, ServerInterceptor } from '@grpc/grpc-js';
 import type { Client } from '../../client.js';
 import { native } from '../../native.js';
 import { REFUSED_HEADER } from '../attempts.js';
-import {
-  type Admitted,
-  type Incoming,
-  type MiddlewareOptions,
-  NO_CERTIFICATE,
-  provider,
-  rejection,
-} from '../provider.js';
+import { Admitted, type Incoming, type MiddlewareOptions, NO_CERTIFICATE, provider, rejection } from '../provider.js';
 import { checkVersion, type Grpc, setText, textOf } from './call.js';
 
 /** An incoming call, as the `labels` and `lane` functions see it. */
@@ -71,18 +64,24 @@ export function serverInterceptor(
         certificate: certificate && (certificate.raw ?? NO_CERTIFICATE),
         header: (name: string) => textOf(metadata, name),
         setHeader: (name: string, value: string) => setText(metadata, name, value),
+        served: undefined,
       };
+      const proceed = (result: Admitted): void => {
+        admitted = result;
+        if (ended) result.admission?.release();
+        else inScope(() => next(metadata));
+      };
+      let result: Admitted | Promise<Admitted>;
       try {
-        Promise.resolve(admit({ path, metadata }, incoming)).then((result) => {
-          admitted = result;
-          if (ended) result.admission?.release();
-          else inScope(() => next(metadata));
-        }, reject);
+        result = admit({ path, metadata }, incoming);
       } catch (error) {
         // grpc-js would let the error end the process.
         process.emitWarning(`the labels or lane function failed: ${String(error)}`, { type: 'QuorateWarning' });
         call.sendStatus({ code: grpc.status.INTERNAL, details: 'the server could not read the labels of the call' });
+        return;
       }
+      if (result instanceof Admitted) proceed(result);
+      else result.then(proceed, reject);
     };
 
     return new grpc.ServerInterceptingCall(call, {
