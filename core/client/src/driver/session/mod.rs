@@ -44,6 +44,7 @@ mod site;
 pub(crate) mod task;
 #[cfg(test)]
 mod tests;
+mod unsaved;
 
 /// Most services one client follows at a time, and most whose policy it receives for `admit`.
 const MOST_SERVICES: usize = 10_000;

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::reporter::Reporter;
 use super::site::SiteStream;
+use super::unsaved::Unsaved;
 use super::{Core, Load, Shared, patience};
 use crate::discovery::service::{Confirmed, Published, Service};
 use crate::driver::disk::Kept;
@@ -50,7 +51,7 @@ pub(crate) struct Task {
     /// When what was read from disk was written.
     written: BTreeMap<ServiceKey, SystemTime>,
     /// Views to be written.
-    unsaved: BTreeSet<ServiceKey>,
+    unsaved: Unsaved,
     saving: JoinSet<()>,
     unreachable: Option<Arc<str>>,
     /// Whether every server of the primary cluster has failed.
@@ -78,7 +79,7 @@ impl Task {
             loads: JoinSet::new(),
             slow_loads: BTreeSet::new(),
             written: BTreeMap::new(),
-            unsaved: BTreeSet::new(),
+            unsaved: Unsaved::default(),
             saving: JoinSet::new(),
             unreachable: None,
             is_outage: false,
@@ -314,14 +315,19 @@ impl Task {
         }
         let mut core = self.shared.core.lock();
         let policies = core.engine.policies.take_unsaved();
-        if policies.is_empty() && self.unsaved.is_empty() {
+        if self.closed {
+            self.unsaved.end_pauses();
+        }
+        let due = self.unsaved.take(self.ticks);
+        if policies.is_empty() && due.is_empty() {
             return;
         }
         let written_at = SystemTime::now();
-        let views: Vec<(ServiceKey, Kept)> = std::mem::take(&mut self.unsaved)
+        let views: Vec<(ServiceKey, Kept)> = due
             .into_iter()
             .filter_map(|key| {
                 let (cluster, snapshot) = core.engine.snapshot(&key)?;
+                (self.unsaved).note_write(&key, snapshot.instances.len(), self.ticks);
                 let kept = Kept {
                     cluster,
                     written_at,
