@@ -1,10 +1,13 @@
 // Traffic policies in the client and in the HTTP adapters. The conformance scenarios cover the routing itself.
 import assert from 'node:assert/strict';
+import { getEventListeners } from 'node:events';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { callContext, currentBaggage, currentLane, laneOf, withLane } from 'quorate';
+import { createFetch } from 'quorate/fetch';
 import { adapters, apply, client, httpInstance, open, register, versions } from './governance.mjs';
-import { name } from './server.mjs';
+import { name, until, within } from './server.mjs';
 
 const facts = (pick) => {
   pick.report('ok');
@@ -209,3 +212,22 @@ for (const [kind, adapter] of Object.entries(adapters)) {
     assert.equal(response.text, '2');
   });
 }
+
+test('fetch: calls under a timeout leave nothing on a signal that they share, which still aborts a body', async () => {
+  const service = name();
+  await httpInstance(service, ({ url }, response) => (url === '/endless' ? response.write('.') : response.end()));
+  await apply(service, { call: { try_timeout: '60s' } });
+  const [send, shutdown] = [createFetch(client), new AbortController()];
+  const { signal } = shutdown;
+  for (let count = 0; count < 20; count++) await (await send(`http://${service}/`, { signal })).text();
+  const sets = () => Object.getOwnPropertySymbols(signal).filter((key) => signal[key]?.size > 0 && signal[key].add);
+  await until(() => {
+    globalThis.gc();
+    return getEventListeners(signal, 'abort').length + sets().length === 0;
+  });
+
+  const reading = (await send(`http://${service}/endless`, { signal })).text();
+  for (let count = 0; count < 3; count++) await nextTurn().then(() => globalThis.gc());
+  shutdown.abort(new Error('shutting down'));
+  await assert.rejects(within(reading), /shutting down|aborted/);
+});

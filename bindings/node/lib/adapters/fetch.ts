@@ -8,6 +8,7 @@ import { known } from '../options.js';
 import { hostAndPort } from './attempts.js';
 import type { Attempt } from './attempts.js';
 import { followed, hasBroken, isStream } from './body.js';
+import { either } from './either.js';
 import { discard, exchange } from './exchange.js';
 import type { Transfer } from './exchange.js';
 import { withHeaders } from './headers.js';
@@ -90,7 +91,8 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
   // Its redirects are not part of the attempt, unless the last response is to be inspected.
   const followsLater = follows && runsOnce && !attempts.classifier.inspects;
   const limits: RequestInit = {};
-  const followFrom = (response: Response) => follow(fetch, target, { ...call.init(), ...limits }, added, response);
+  const followFrom = async (response: Response) =>
+    keeping(limits, await follow(fetch, target, { ...call.init(), ...limits }, added, response));
   let reached = false;
   return {
     async send(expiry) {
@@ -101,7 +103,7 @@ function transfer(call: Call, attempts: HttpAttempts, pick: Pick, headers: Attem
       const response = await fetch(target, first);
       reached = true;
       const last = follows && !followsLater && isRedirect(response) ? await followFrom(response) : response;
-      return attempts.classifier.inspects && attempts.classifier.needsBody(this.head(last)) ? fork(last) : last;
+      return keeping(limits, attempts.classifier.inspects && attempts.classifier.needsBody(this.head(last)) ? fork(last) : last);
     },
     outcome(error) {
       const { name, message, cause } = Object(error);
@@ -123,13 +125,12 @@ function isAt(pick: Pick, error: { address?: string; port?: number } | undefined
   return error?.port === port && (!isIP(host) || error.address === host);
 }
 
-/** Keeps the caller's signal alive: `AbortSignal.any` lets a timeout signal be collected before it fires. */
-const sources = new WeakMap<AbortSignal, AbortSignal>();
+/** The signal of each body that may still arrive; see `either`. */
+const signals = new WeakMap<object, AbortSignal>();
 
-function either(own: AbortSignal, expiry: AbortSignal): AbortSignal {
-  const signal = AbortSignal.any([own, expiry]);
-  sources.set(signal, own);
-  return signal;
+function keeping({ signal }: RequestInit, response: Response): Response {
+  if (signal && response.body) signals.set(response.body, signal);
+  return response;
 }
 
 /** The response that `peek` reads, by the clone that the caller gets. */

@@ -378,7 +378,7 @@ function headersOf({ request, headers, origin, attempts }: Call, changes: Attemp
   };
   const lacksHost = attempts.request.header('host') === undefined;
   for (const [name, value] of headers) {
-    const lower = name.toLowerCase();
+    const lower = String(name).toLowerCase();
     if (!Object.hasOwn(changes, lower) && !(lacksHost && lower === 'host')) add(name, value);
   }
   if (lacksHost && !changes.host) add('host', origin.host);
