@@ -24,6 +24,10 @@ type Verdict struct {
 
 // HTTPVerdict returns the verdict on a response. header returns one of its headers, or "".
 func HTTPVerdict(status int, header func(name string) string) Verdict {
+	if status < 400 {
+		// Both headers only qualify an error.
+		header = func(string) string { return "" }
+	}
 	outcome, retryAfter := HTTPOutcome(status, header("retry-after"))
 	return Verdict{outcome, retryAfter, status, true, header(RefusedHeader) != "", false}
 }

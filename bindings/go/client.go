@@ -18,6 +18,8 @@ type Client struct {
 	events *eventLoop
 	// The services that were picked from recently, by name.
 	services sync.Map
+	// The adapters read it for each call, and it never changes once it is set.
+	caller atomic.Pointer[string]
 
 	closing  atomic.Bool
 	closed   chan struct{}

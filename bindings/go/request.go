@@ -61,9 +61,16 @@ func readText(f func(k *call, text **C.quorate_text_t) C.quorate_code_t) string 
 // Caller returns the name under which this program calls, as namespace/name: [Options.Caller], or else the first
 // service that it registered. It is "" while there is neither.
 func (c *Client) Caller() string {
-	return readText(func(k *call, text **C.quorate_text_t) C.quorate_code_t {
+	if known := c.caller.Load(); known != nil {
+		return *known
+	}
+	name := readText(func(k *call, text **C.quorate_text_t) C.quorate_code_t {
 		return C.quorate_client_caller(c.handle.in(k), text, k.err)
 	})
+	if name != "" {
+		c.caller.Store(&name)
+	}
+	return name
 }
 
 // Zone returns this program's zone: [Options.Zone], or else that of the first instance that it registered. It is ""

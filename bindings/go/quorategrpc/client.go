@@ -104,12 +104,14 @@ func (i *interceptor) prepare(ctx context.Context, name, method string, repeatab
 		return nil, nil, nil, statusOf(ctx, err)
 	}
 	call := adapter.Outgoing{Method: http.MethodPost, Path: method, Repeatable: repeatable, Retries: i.options.Retries}
-	call.Idempotent = i.options.Idempotent != nil && i.options.Idempotent(method)
+	call.Idempotent = func() bool { return i.options.Idempotent != nil && i.options.Idempotent(method) }
 	if i.options.Labels != nil {
 		call.Labels = i.options.Labels(ctx, method)
 	}
 	outgoing, _ := metadata.FromOutgoingContext(ctx)
-	outgoing = metadata.Join(outgoing)
+	if outgoing == nil {
+		outgoing = metadata.MD{}
+	}
 	attempts := adapter.NewAttempts(ctx, i.client, service, call, headers(outgoing))
 
 	var pick *quorate.Pick

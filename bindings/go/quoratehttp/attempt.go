@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"quorate.io/quorate"
@@ -49,10 +50,10 @@ func send(base http.RoundTripper, request *http.Request, attempts *adapter.Attem
 
 	verdict := quorate.HTTPVerdict(response.StatusCode, response.Header.Get)
 	attempts.Note(verdict)
-	body := &reportingBody{response.Body, pick, timeouts, verdict, time.Since(began), attempts.Traceparent}
+	body := &reportingBody{response.Body, pick, timeouts, verdict, time.Since(began), attempts.Traceparent, atomic.Bool{}}
 	if response.Request != nil {
 		// An instrumented base transport may have started the trace.
-		body.traceparent = response.Request.Header.Get("traceparent")
+		body.traceparent = response.Request.Header.Get("Traceparent")
 	}
 	if next := attempts.Retry(pick, verdict, timeouts); next != nil {
 		// Not drained, because an instance in trouble may send its body slowly.
@@ -111,6 +112,14 @@ type reportingBody struct {
 	verdict     quorate.Verdict
 	latency     time.Duration
 	traceparent string
+	reported    atomic.Bool
+}
+
+// report spares the core the second report of a body that is read and then closed.
+func (b *reportingBody) report(verdict quorate.Verdict) {
+	if !b.reported.Swap(true) {
+		b.pick.Finish(verdict, b.latency, b.traceparent)
+	}
 }
 
 func (b *reportingBody) Read(buffer []byte) (int, error) {
@@ -125,14 +134,14 @@ func (b *reportingBody) Read(buffer []byte) (int, error) {
 			// A caller that leaves after the head does not change what the head said.
 			verdict = b.verdict
 		}
-		b.pick.Finish(verdict, b.latency, b.traceparent)
+		b.report(verdict)
 	}
 	return n, err
 }
 
 func (b *reportingBody) Close() error {
 	// Before the close, so that a read which it interrupts is not the instance's failure.
-	b.pick.Finish(b.verdict, b.latency, b.traceparent)
+	b.report(b.verdict)
 	defer b.timeouts.Stop()
 	if b.body == nil {
 		return nil
@@ -141,6 +150,6 @@ func (b *reportingBody) Close() error {
 }
 
 func (b *reportingBody) end() {
-	b.pick.Finish(b.verdict, b.latency, b.traceparent)
+	b.report(b.verdict)
 	b.timeouts.Stop()
 }

@@ -52,8 +52,7 @@ func Middleware(client *quorate.Client, service string, options *MiddlewareOptio
 		return http.HandlerFunc(func(w http.ResponseWriter, original *http.Request) {
 			// A handler must not modify the request that it is given.
 			r := original.WithContext(original.Context())
-			r.Header = cloneHeader(r.Header)
-			call := adapter.Incoming{Method: r.Method, Path: requestPath(r), Headers: headers(r.Header), TLS: r.TLS}
+			call := adapter.Incoming{Method: r.Method, Path: requestPath(r), Headers: copiedOnWrite{r}, TLS: r.TLS}
 			if o.Lane != nil {
 				call.Lane = func() string { return o.Lane(r) }
 			}

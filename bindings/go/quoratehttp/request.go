@@ -7,19 +7,48 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"quorate.io/quorate"
 )
 
 type headers http.Header
 
+// canonical spares the names that every request reads an allocation.
+func canonical(name string) string {
+	switch name {
+	case "baggage":
+		return "Baggage"
+	case "traceparent":
+		return "Traceparent"
+	case "tracestate":
+		return "Tracestate"
+	case quorate.CallerHeader:
+		return "Quorate-Caller"
+	}
+	return http.CanonicalHeaderKey(name)
+}
+
 func (h headers) Get(name string) string {
-	return strings.Join(http.Header(h).Values(name), ",")
+	return strings.Join(h[canonical(name)], ",")
 }
 
 func (h headers) Set(name, value string) {
 	if value == "" {
-		http.Header(h).Del(name)
+		delete(h, canonical(name))
 	} else {
-		http.Header(h).Set(name, value)
+		h[canonical(name)] = []string{value}
+	}
+}
+
+// copiedOnWrite are the headers of a copy of a request, which shares them with the original until one changes.
+type copiedOnWrite struct{ request *http.Request }
+
+func (h copiedOnWrite) Get(name string) string { return headers(h.request.Header).Get(name) }
+
+func (h copiedOnWrite) Set(name, value string) {
+	if h.Get(name) != value {
+		h.request.Header = cloneHeader(h.request.Header)
+		headers(h.request.Header).Set(name, value)
 	}
 }
 

@@ -116,7 +116,7 @@ func (t *Transport) prepare(request *http.Request) (http.RoundTripper, *adapter.
 	call := adapter.Outgoing{
 		Method:     method,
 		Path:       pathOf(request.URL),
-		Idempotent: quorate.IsIdempotent(method),
+		Idempotent: func() bool { return quorate.IsIdempotent(method) },
 		Repeatable: !hasBody(request) || request.GetBody != nil,
 		Retries:    t.options.Retries,
 	}

@@ -25,8 +25,8 @@ type Outgoing struct {
 	Path   string
 	// Labels override those of the context.
 	Labels map[string]string
-	// Idempotent is set if the call may run twice.
-	Idempotent bool
+	// Idempotent reports whether the call may run twice. Only a failure needs that.
+	Idempotent func() bool
 	// Repeatable is set if its body can be sent again.
 	Repeatable bool
 	Retries    *int
@@ -48,7 +48,10 @@ type Attempts struct {
 
 // NewAttempts prepares a call, and adds the caller's name and the context's headers to its own.
 func NewAttempts(ctx context.Context, client *quorate.Client, service *quorate.Service, call Outgoing, headers Headers) *Attempts {
-	inherited := callcontext.From(quorate.ContextWithLabels(ctx, call.Labels))
+	if len(call.Labels) > 0 {
+		ctx = quorate.ContextWithLabels(ctx, call.Labels)
+	}
+	inherited := callcontext.From(ctx)
 	baggage := headers.Get("baggage")
 	if inherited.Baggage != "" {
 		baggage = quorate.MergeBaggage(baggage, inherited.Baggage)
@@ -87,12 +90,15 @@ func (a *Attempts) Note(verdict quorate.Verdict) {
 
 // Retry picks another instance after the attempt with these timers, if its caller still waits and the core allows it.
 func (a *Attempts) Retry(last *quorate.Pick, verdict quorate.Verdict, timeouts *Timeouts) *quorate.Pick {
+	if verdict.Outcome == quorate.OutcomeOK {
+		return nil
+	}
 	cause := context.Cause(timeouts.Context)
 	expired := timeouts.tryOver != nil && cause == timeouts.tryOver
 	if !a.call.Repeatable || (cause != nil && !expired) {
 		return nil
 	}
-	return a.Attempts.Retry(last, verdict, a.call.Idempotent, expired)
+	return a.Attempts.Retry(last, verdict, a.call.Idempotent(), expired)
 }
 
 // Release reports a pick that was not used, or whose wait was not the instance's doing.

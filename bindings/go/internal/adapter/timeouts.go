@@ -47,7 +47,8 @@ func (a *Attempts) Start(ctx context.Context) *Timeouts {
 	t := &Timeouts{TooLate: Expired(ctx)}
 	ctx, expire := context.WithCancelCause(ctx)
 	t.Context, t.Stop = ctx, func() { expire(nil) }
-	if left, limited := a.Remaining(); limited {
+	if a.first.Timeout() > 0 {
+		left, _ := a.Remaining()
 		// A deadline rather than a timer, so that gRPC sends it to the server.
 		limited, cancel := context.WithTimeoutCause(ctx, left, &TimeoutError{"timeout", a.first.Timeout()})
 		t.Context, t.Stop = limited, func() { cancel(); expire(nil) }
