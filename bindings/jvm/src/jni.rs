@@ -10,13 +10,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::null_mut;
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong, jsize};
-use quorate::exchange::{GrpcStatus, Served};
+use quorate::exchange::{self, GrpcStatus, Served};
 use quorate::{Error, Outcome, baggage};
 use quorate_bridge::defect;
 
 use crate::arguments::nanos;
 use crate::error::RawFailure;
-use crate::{pick, provider, target};
+use crate::{attempts, pick, provider, target};
 
 thread_local! {
     static FAILURE: Cell<Option<RawFailure>> = const { Cell::new(None) };
@@ -172,6 +172,37 @@ extern "system" fn routing_headers(env: Env, _: jclass, client: jlong, service: 
         let service = target::with_client(client, |client| client.service(&env.text(service)))??;
         Ok(service.routing_headers().join(","))
     })
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeOpenAttempts")]
+extern "system" fn open_attempts(
+    env: Env,
+    _: jclass,
+    client: jlong,
+    call: Array,
+    retries: jint,
+) -> jlong {
+    fallible(|| attempts::open(client, &env.bytes(call), retries))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativePickAttempt")]
+extern "system" fn pick_attempt(_: Env, _: jclass, number: jlong) -> jlong {
+    fallible(|| attempts::pick(number))
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_timeLimit")]
+extern "system" fn time_limit(_: Env, _: jclass, number: jlong, is_of_attempt: jboolean) -> jlong {
+    guarded(None, || attempts::time_limit(number, is_of_attempt)).unwrap_or(-1)
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_freeAttempts")]
+extern "system" fn free_attempts(_: Env, _: jclass, number: jlong) {
+    guarded((), || attempts::free(number));
+}
+
+#[unsafe(export_name = "Java_io_quorate_internal_Jni_nativeIsIdempotent")]
+extern "system" fn is_idempotent(env: Env, _: jclass, method: Array) -> jboolean {
+    guarded(false, || exchange::is_idempotent(&env.text(method)))
 }
 
 /// `?` while the policy is not known.

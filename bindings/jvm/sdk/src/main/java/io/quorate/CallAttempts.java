@@ -1,9 +1,9 @@
 package io.quorate;
 
 import io.quorate.internal.Jni;
-import io.quorate.internal.NativeLibrary;
 import io.quorate.internal.QuorateKt;
-import io.quorate.internal.RawAttempts;
+import java.lang.ref.Cleaner;
+import java.lang.ref.Reference;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.List;
@@ -16,7 +16,9 @@ import org.jspecify.annotations.Nullable;
  * rules of its first pick. Thread-safe.
  */
 public final class CallAttempts {
-  private final RawAttempts raw;
+  private static final Cleaner CLEANER = Cleaner.create();
+
+  private final long number;
 
   /**
    * Begins a request, once its service is discovered.
@@ -29,23 +31,24 @@ public final class CallAttempts {
     for (String name : Native.call(() -> Jni.routingHeaders(client.number, service))) {
       call.header(name, RequestReader.headerText(header.apply(name)));
     }
-    raw = Native.call(() -> client.raw.attempts(call.encode(service), retries));
+    long opened = Native.call(() -> Jni.openAttempts(client.number, call.encode(service), retries));
+    CLEANER.register(this, () -> Jni.freeAttempts(opened));
+    number = opened;
   }
 
   /** Whether a request with this HTTP method may run twice. */
   public static boolean isIdempotent(String method) {
-    NativeLibrary.load();
-    return QuorateKt.isIdempotent(method);
+    return Jni.isIdempotent(method);
   }
 
   /** An instance that has not failed this request, unless there is no other. */
   public Pick pick() {
-    return new Pick(Native.call(raw::pick));
+    return new Pick(call(() -> Jni.pickAttempt(number)));
   }
 
   /** An instance that has not failed this request and whose id is not in {@code skipped}. */
   public Optional<Pick> another(Collection<String> skipped) {
-    return picked(raw.another(List.copyOf(skipped)));
+    return picked(call(() -> QuorateKt.anotherAttempt(number, List.copyOf(skipped))));
   }
 
   /**
@@ -56,20 +59,40 @@ public final class CallAttempts {
   public Optional<Pick> retry(Pick last, Verdict verdict, boolean idempotent, boolean expired) {
     int outcome = verdict.report().outcome().ordinal();
     return picked(
-        Native.call(
+        call(
             () ->
-                raw.retry(
-                    last.id(), outcome, verdict.status(), verdict.marked(), idempotent, expired)));
+                QuorateKt.retryAttempt(
+                    number,
+                    last.id(),
+                    outcome,
+                    verdict.status(),
+                    verdict.marked(),
+                    idempotent,
+                    expired)));
   }
 
   /** What is left of the policy's {@code timeout}, which limits the request to its end. */
   public Optional<Duration> remaining() {
-    return Optional.ofNullable(raw.remaining()).map(Duration::ofNanos);
+    return timeLimit(false);
   }
 
   /** How long an attempt that starts now may wait for the head of its response. */
   public Optional<Duration> attemptTimeout() {
-    return Optional.ofNullable(raw.attemptTimeout()).map(Duration::ofNanos);
+    return timeLimit(true);
+  }
+
+  private Optional<Duration> timeLimit(boolean ofAttempt) {
+    long nanos = call(() -> Jni.timeLimit(number, ofAttempt));
+    return nanos < 0 ? Optional.empty() : Optional.of(Duration.ofNanos(nanos));
+  }
+
+  /** The number is valid while this object is reachable. */
+  private <T extends @Nullable Object> T call(Native.Call<T> call) {
+    try {
+      return Native.call(call);
+    } finally {
+      Reference.reachabilityFence(this);
+    }
   }
 
   private static Optional<Pick> picked(@Nullable Long ticket) {

@@ -33,6 +33,9 @@ public final class QuorateClient implements AutoCloseable {
   /** Names the client in JNI calls. */
   final long number;
 
+  /** The adapters read it for each call, and it never changes once it is set. */
+  private volatile @Nullable String caller;
+
   QuorateClient(RawClient raw) {
     this.raw = raw;
     number = raw.number();
@@ -518,7 +521,10 @@ public final class QuorateClient implements AutoCloseable {
 
   /** The service that this program calls as, {@code namespace/name}. */
   public Optional<String> caller() {
-    return Optional.ofNullable(raw.caller());
+    if (caller == null) {
+      caller = raw.caller();
+    }
+    return Optional.ofNullable(caller);
   }
 
   /** The zone that this program runs in. */

@@ -154,6 +154,11 @@ public final class Attempts {
   /** gRPC and some HTTP libraries reject characters that an incoming header may have. */
   private static String printable(String value) {
     String spaced = value.replace('\t', ' ');
-    return spaced.chars().allMatch(c -> c >= ' ' && c <= '~') ? spaced : "";
+    for (int at = 0; at < spaced.length(); at++) {
+      if (spaced.charAt(at) < ' ' || spaced.charAt(at) > '~') {
+        return "";
+      }
+    }
+    return spaced;
   }
 }

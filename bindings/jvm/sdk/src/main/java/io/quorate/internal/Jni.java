@@ -48,6 +48,27 @@ public final class Jni {
     return names(checked(nativeRoutingHeaders(client, utf8(service))));
   }
 
+  /** Begins a request, and returns the number of its attempts for {@link #freeAttempts}. */
+  public static long openAttempts(long client, byte[] call, int retries) throws NativeException {
+    return checked(nativeOpenAttempts(client, call, retries));
+  }
+
+  /** As {@link #pick}, for a request's attempts. */
+  public static long pickAttempt(long attempts) throws NativeException {
+    return checked(nativePickAttempt(attempts));
+  }
+
+  /** The nanoseconds for an attempt that starts now, or else for the request; -1 for no limit. */
+  public static native long timeLimit(long attempts, boolean ofAttempt);
+
+  /** Ends the number of a request's attempts. */
+  public static native void freeAttempts(long attempts);
+
+  /** Whether a request with this HTTP method may run twice. */
+  public static boolean isIdempotent(String method) {
+    return nativeIsIdempotent(utf8(method));
+  }
+
   /** The headers that a policy limits by or propagates; null while it is not known. */
   public static @Nullable List<String> incomingHeaders(long client, String service)
       throws NativeException {
@@ -110,7 +131,9 @@ public final class Jni {
 
   /** The members of two {@code baggage} headers. Those of {@code own} win. */
   public static String mergeBaggage(String own, String incoming) {
-    return text(nativeMergeBaggage(utf8(own), utf8(incoming)));
+    return own.isEmpty() && incoming.isEmpty()
+        ? ""
+        : text(nativeMergeBaggage(utf8(own), utf8(incoming)));
   }
 
   private static List<String> names(String joined) {
@@ -155,6 +178,12 @@ public final class Jni {
   }
 
   private static native byte[] takeFailure();
+
+  private static native long nativeOpenAttempts(long client, byte[] call, int retries);
+
+  private static native long nativePickAttempt(long attempts);
+
+  private static native boolean nativeIsIdempotent(byte @Nullable [] method);
 
   private static native long nativePick(long target, byte @Nullable [] call);
 
