@@ -1,6 +1,6 @@
 # The benchmarks. docs/internals/performance.md describes them.
 
-.PHONY: $(addprefix bench-,aged availability bridge calls console embedding failover hedging huge load page partitions queues) bench page-install page-packages
+.PHONY: $(addprefix bench-,aged availability bridge calls console embedding failover hedging huge load page partitions queues) bench embedding-programs embedding-rust page-install page-packages
 
 # BENCH has more arguments for the benchmark, such as --only picks,locks,memory.
 # The etcd to compare with. A path of the form target/etcd-VERSION/etcd is built with Go.
@@ -60,7 +60,7 @@ bench-calls bench-hedging: $(if $(filter file,$(origin QUORATE)),server) python 
 	QUORATE_BINARY=$${QUORATE_BINARY:-$(abspath $(QUORATE))} PYTHONPATH=tests/harness$${PYTHONPATH:+:$$PYTHONPATH} \
 		$(DIRECT) $(VENV_PYTHON) tests/bench/calls/$(if $(filter bench-calls,$@),run,hedging).py $(CALLS)
 
-# EMBEDDING has the programs to run, such as calls.py; all by default.
+# EMBEDDING has the programs to run, such as views.py or "'costs.py undici'"; all by default.
 # Not in .venv, because aetcd needs a newer protobuf than the tests do.
 EMBEDDING_PEERS := $(CURDIR)/target/embedding-peers
 
@@ -69,8 +69,28 @@ $(EMBEDDING_PEERS)/installed: | $(VENV)/test-tools
 	$(NPM_INSTALL) --prefix $(@D) etcd3@1.1.2
 	touch $@
 
-bench-embedding: $(if $(filter file,$(origin QUORATE)),server) python node $(VENV)/etcdctl $(EMBEDDING_PEERS)/installed
-	QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python \
+# The compiled programs of costs.py.
+BUILT_PROGRAMS := $(abspath $(TARGET))/embedding
+embedding-programs: bench-go jvm
+	mkdir -p $(BUILT_PROGRAMS)
+	ln -sf ../bench-go/adapters $(BUILT_PROGRAMS)/go
+	ln -sf ../quorate-embedding $(BUILT_PROGRAMS)/rust
+	$(CC_QUORATE) -o $(BUILT_PROGRAMS)/curl tests/bench/embedding/programs/curl.c -lquorate -lcurl
+	$(JVM_MVN) -pl grpc -am compile dependency:build-classpath -Dmaven.main.skip -Dmdep.outputFile=target/test-classpath
+	echo -cp $(BUILT_PROGRAMS):$$(for module in spring grpc; do \
+		printf %s: $(abspath $(JVM))/$$module/target/classes $$(cat $(JVM)/$$module/target/test-classpath); done | \
+		tr : '\n' | grep -vE '$(JVM_UNUSED)' | paste -sd:) >$(BUILT_PROGRAMS)/java-options
+	javac @$(BUILT_PROGRAMS)/java-options -proc:none -d $(BUILT_PROGRAMS) tests/bench/embedding/programs/Program.java
+	echo -Dquorate.library=$(abspath $(TARGET))/libquorate_jvm.so >>$(BUILT_PROGRAMS)/java-options
+
+# The tests' dependencies that would add work to a request.
+JVM_UNUSED := webflux|feign|opentelemetry|context-propagation|health|actuator|valid|http-client|restclient|reactor-netty
+
+embedding-rust:
+	MAKEFLAGS= $(CARGO_BUILD) --profile $(PROFILE) -p quorate-tests --bin quorate-embedding
+
+bench-embedding: $(if $(filter file,$(origin QUORATE)),server) python node embedding-programs embedding-rust $(VENV)/etcdctl $(EMBEDDING_PEERS)/installed
+	BUILT_PROGRAMS=$(BUILT_PROGRAMS) QUORATE_BINARY=$(abspath $(QUORATE)) PYTHONPATH=$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python \
 		NODE_PATH=$(EMBEDDING_PEERS)/node_modules $(DIRECT) $(VENV_PYTHON) tests/bench/embedding/run.py $(EMBEDDING)
 
 BULLMQ := $(CURDIR)/target/bullmq

@@ -1,5 +1,5 @@
 // Prints the nanoseconds of one pick with its report: 1,000 endpoints, one thread, no server.
-import { require } from './embedding/rounds.mjs';
+import { require } from './embedding/sdk.mjs';
 
 const { Client } = require('quorate');
 

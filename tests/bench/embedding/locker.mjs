@@ -1,6 +1,6 @@
 // The same as locker.py, in Node.js.
 import { createInterface } from 'node:readline';
-import { require } from './rounds.mjs';
+import { require } from './sdk.mjs';
 
 const [endpoint, name, ttl] = process.argv.slice(2);
 const client = new (require('quorate').Client)(endpoint);

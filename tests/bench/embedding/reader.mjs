@@ -1,7 +1,7 @@
 // Reads one service for views.py, and reports at each line of its input.
 import assert from 'node:assert';
 import { createInterface } from 'node:readline';
-import { require } from './rounds.mjs';
+import { require } from './sdk.mjs';
 
 const [how, name] = process.argv.slice(2);
 const discovers = how === 'discover' || how === 'shared';

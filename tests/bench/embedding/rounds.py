@@ -10,15 +10,18 @@ from contextlib import contextmanager
 from typing import Any
 
 #: requests scans the environment in every call, so a large one would hide the adapter's share.
-ENVIRONMENT = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "QUORATE_", "ETCD_"))}
+_NEEDED = "PATH", "PYTHON", "NODE_", "QUORATE_", "ETCD_"
+ENVIRONMENT = {name: value for name, value in os.environ.items() if name.startswith(_NEEDED)}
 _PER_SECOND = {"µs": 1e6, "ms": 1e3}
 
 
 def compare(row: str, ours: Callable[[], float], peer: Callable[[], float], unit: str = "µs", rounds: int = 15) -> None:
-    """Prints the medians of two functions that return seconds. One more round warms up."""
+    """Compares two functions that return seconds. Prints the peer's median, and that times the median of the rounds'
+    ratios, which the machine's changing speed affects least. One more round warms up."""
     _, *pairs = ((ours(), peer()) for _ in range(rounds + 1))
-    medians = [round(statistics.median(side) * _PER_SECOND[unit], 2) for side in zip(*pairs, strict=True)]
-    print(json.dumps({"row": row, "ours": medians[0], "peer": medians[1], "unit": unit}), flush=True)
+    theirs = statistics.median(theirs for _, theirs in pairs) * _PER_SECOND[unit]
+    ratio = statistics.median(own / theirs for own, theirs in pairs)
+    print(json.dumps({"row": row, "ours": theirs * ratio, "peer": theirs, "unit": unit}), flush=True)
 
 
 @contextmanager

@@ -1,6 +1,7 @@
 """Prints the cost of following a service, which loses or gains an instance 30 times a second.
 
-The service has no policy, and the reader no disk cache. With --beside-etcd, only the comparisons with etcd run.
+The service has no policy, and the reader no disk cache unless the row says so. With --beside-etcd, only the
+comparisons with etcd run, and with --disk only those of the disk cache.
 """
 
 import json
@@ -8,6 +9,7 @@ import os
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from contextlib import ExitStack
 from pathlib import Path
@@ -23,13 +25,20 @@ etcd = quorate.Client(os.environ["ETCD_ENDPOINT"])
 class Subject:
     """A service of its own, and a process that reads it."""
 
-    def __init__(self, stack, language, how, size):
-        self.how, self.name, self.count = how, f"{language}-{how}-{size}", 0
+    def __init__(self, stack, language, how, size, has_disk=False):
+        self.how, self.name, self.count = how, f"{language}-{how}-{size}-{has_disk}", 0
+        cache = stack.enter_context(tempfile.TemporaryDirectory()) if has_disk else "off"
         # A session has at most 10,000 instances.
         self.clients = [stack.enter_context(quorate.Client()) for _ in range(3)]
         self.removals = [self.add() for _ in range(size)]
         command = [*READERS[language], how, self.name]
-        self.reader = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.reader = subprocess.Popen(
+            command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            env=os.environ | {"QUORATE_CACHE_DIR": cache},
+        )
         stack.callback(self.reader.kill)
 
     def add(self):
@@ -68,10 +77,13 @@ def compare(language, rows, *sides):
         print(json.dumps({"row": f"{row}: {language}", "ours": ours, "peer": peer, "unit": unit}))
 
 
-for language in READERS:
+for language in READERS if "--disk" not in sys.argv else ():
     rows = "CPU per change of 2,000 watched instances, beside etcd", "from a registration to its event, beside etcd"
     compare(language, rows, ("watch", 2000), ("etcd", 2000))
-if "--beside-etcd" not in sys.argv:
+for size in (2000, 20000) if "--beside-etcd" not in sys.argv else ():
+    row = f"CPU per change of {size:,} instances with the disk cache, beside none"
+    compare("Python", [row], ("pick", size, True), ("pick", size))
+if not sys.argv[1:]:
     for language in READERS:
         compare(language, ["cached discover(), 2,000 instances beside 100"], ("discover", 2000), ("discover", 100))
         for how, name in ("pick", "picks only"), ("hash", "picks by key"), ("watch", "events only"):

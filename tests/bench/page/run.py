@@ -27,8 +27,7 @@ EMBEDDING = [sys.executable, BENCH / "embedding/run.py"]
 STEPS = {
     "faults": [sys.executable, BENCH / "calls/run.py"],
     "hedging": [sys.executable, BENCH / "calls/hedging.py"],
-    "calls": [*EMBEDDING, "calls.py", "calls.mjs"],
-    "served": [*EMBEDDING, "served.py", "served.mjs"],
+    "costs": [*EMBEDDING, "costs.py"],
     "python-pick": [sys.executable, BENCH / "pick.py"],
     "node-pick": ["node", BENCH / "pick.mjs"],
     "changes": [*EMBEDDING, "views.py --beside-etcd"],

@@ -95,7 +95,7 @@ class Results:
 
     def __init__(self, setup, outputs):
         self.setup, self.outputs = setup, outputs
-        steps = "calls", "served", "changes", "handover", "queues", "load", "aged"
+        steps = "costs", "changes", "handover", "queues", "load", "aged"
         compared = [row for step in steps for row in rows(outputs.get(step, ""))]
         #: Quorate's figure and its peer's, by the row's name.
         self.pairs = {name: (leading_number(ours), leading_number(peer)) for name, ours, peer, _ in compared}
@@ -152,7 +152,7 @@ def hedging(results):
 
 
 def cost(results):
-    names = [row[0] for step in ("calls", "served") for row in rows(results.outputs[step])]
+    names = [row[0] for row in rows(results.outputs["costs"])]
     python, node = (number(float(results.outputs[f"{name}-pick"]) / 1000) for name in LANGUAGES)
     return (
         table(["CPU", "with the SDK", "without", "ratio"], [beside(results, name, name, " µs") for name in names])

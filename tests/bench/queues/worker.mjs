@@ -1,7 +1,7 @@
 // Prints the items per second of producers, or of workers whose function does nothing, on Quorate or on BullMQ.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { require } from '../embedding/rounds.mjs';
+import { require } from '../embedding/sdk.mjs';
 
 const [kind, address, name, task, ...numbers] = process.argv.slice(2);
 const [items, lanes, processes] = numbers.map(Number);
