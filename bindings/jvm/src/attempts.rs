@@ -13,7 +13,7 @@ use crate::error::{Result, invalid};
 use crate::pick::{PICKS, verdict};
 use crate::target;
 
-/// So that threads rarely wait for each other.
+/// The number of tables, so that threads rarely wait for each other.
 const SHARDS: usize = 32;
 
 /// Unlike tickets, these are never evicted: Java frees them at a collection, so the oldest may be the one still in use.

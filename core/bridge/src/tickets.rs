@@ -63,7 +63,7 @@ impl<T> Tickets<T> {
         }
     }
 
-    /// As [`get`](Self::get), to change the value.
+    /// The value of an open ticket, to be changed.
     pub fn get_mut(&mut self, ticket: u64) -> Option<&mut T> {
         match self.slot(ticket) {
             Some(slot) => self.recent[slot].as_mut(),

@@ -43,10 +43,10 @@ impl ServiceHandle {
         Ok(self.matching()?.map(|found| found.key.name().to_owned()))
     }
 
-    /// As [`match_host`](Self::match_host), for an adapter that goes on to call the service.
+    /// The handle of the service that [`match_host`](Self::match_host) names, for an adapter that goes on to call it.
     ///
     /// # Errors
-    /// As there.
+    /// Those of `match_host`.
     #[doc(hidden)]
     pub fn into_matched(self) -> Result<Option<Self>, Error> {
         Ok((self.matching()?).map(|found| Self::new(found, self.client)))
