@@ -231,3 +231,23 @@ test('fetch: calls under a timeout leave nothing on a signal that they share, wh
   shutdown.abort(new Error('shutting down'));
   await assert.rejects(within(reading), /shutting down|aborted/);
 });
+
+test('fetch: a signal whose listener refers to the response is collected with it', async () => {
+  const service = name();
+  await httpInstance(service, (_, response) => response.end('.'));
+  await apply(service, { call: { try_timeout: '60s' } });
+  const call = async () => {
+    const { signal } = new AbortController();
+    const response = await createFetch(client)(`http://${service}/`, { signal });
+    signal.addEventListener('abort', () => response.body.cancel());
+    await response.text();
+    return new WeakRef(signal);
+  };
+  const first = await call();
+  // A connection may keep its latest request.
+  await call();
+  await until(() => {
+    globalThis.gc();
+    return first.deref() === undefined;
+  });
+});

@@ -251,7 +251,7 @@ def _direct(request: ClientRequest, attempt: Attempt) -> None:
     request.url = URL.build(scheme=url.scheme, authority=authority, path=path, query_string=query, encoded=True)
     request.headers = request.headers.copy()
     attempt.set_headers(request.headers)
-    if request.proxy is not None and _bypasses_proxy(request):
+    if _bypasses_proxy(request):
         request.proxy = None
 
 
