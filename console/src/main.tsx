@@ -9,7 +9,7 @@ import { QueryClientProvider } from '@tanstack/react-query';
 import { createRoot } from 'react-dom/client';
 import { queryClient } from './api/queries';
 import { App } from './app/App';
-import { finishLogin, isCallback } from './app/singleSignOn';
+import { continueLogin, isCallback } from './app/singleSignOn';
 
 function render(loginError?: Error) {
   const root = document.getElementById('root');
@@ -21,5 +21,5 @@ function render(loginError?: Error) {
   );
 }
 
-if (isCallback()) finishLogin().then(() => render(), render);
+if (isCallback()) continueLogin().then(() => render(), render);
 else render();

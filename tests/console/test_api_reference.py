@@ -118,6 +118,7 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     until("calls are reported", lambda: any(edge["calls"] for edge in call("getGraph")["edges"]))
     call.each("listTraffic", "getTraffic", "getNeighbours", series="true")
     call.each("listEdgeNodes", "listServiceHealth", "listNotableEdges", "getTop", "getCluster", "getSlots")
+    until("the calls are failing", lambda: call("listProblems")["problems"])
 
     call("applyPolicies", "service: '*'\ncall: {attempts: 2}\n")
     assert "revision" not in call("getPolicy")
@@ -156,6 +157,11 @@ def test_every_operation_responds_as_described(servers, connect, traffic):
     assert call("finishQueueItem", {"name": "thumbnails", "claim": claim, "action": "ack"})["finished"]
     connect(server, "root").run_once("backup", 1, lambda run: None)
     assert call("listJobs")["jobs"][0]["runs"]
+    connect(server, "root").put("__quorate/once/backup/replicas/1/1", "")
+    call("fireJob")
+    connect(server, "root").delete("__quorate/once/backup/replicas/1/1")
+    call("deleteJob")
+    assert call("listDeletedKeys")["keys"]
     for key, value in [("set", '{"count":2}'), ("workers/a", "{}"), ("owners/0", "a")]:
         connect(server, "root").put(f"__quorate/partitions/collectors/{key}", value)
     assert call("listPartitionGroups")["groups"]

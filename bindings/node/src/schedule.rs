@@ -55,8 +55,8 @@ pub struct Fired {
 impl IntoJs for JobRun {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         let fired = Fired {
-            scheduled_ms: unix_milliseconds(self.scheduled),
-            outcome: self.record.outcome.map(|outcome| outcome.name().to_owned()),
+            scheduled_ms: self.scheduled_ms as f64,
+            outcome: Some(self.state.name().to_owned()),
             error: self.record.error,
         };
         give(env, fired)

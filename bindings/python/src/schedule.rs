@@ -9,7 +9,7 @@ use crate::errors::raise;
 use crate::limits::Limits;
 use crate::operation::{Operation, object};
 use crate::per_process::PerProcess;
-use crate::runner::{Runner, unix_seconds};
+use crate::runner::Runner;
 
 /// Cron text or a period as text, or a period as any other duration.
 struct When(String);
@@ -79,7 +79,7 @@ pub(crate) fn fire_schedule(
     let time = time.map(|time| time.0);
     let fire = async move { Box::pin(client.fire_schedule(&name, time, timeout)).await };
     Ok(Operation::new(fire, |py, run| {
-        let outcome = run.record.outcome.map(|outcome| outcome.name());
-        object(py, (unix_seconds(run.scheduled), outcome, run.record.error))
+        let scheduled = run.scheduled_ms as f64 / 1e3;
+        object(py, (scheduled, run.state.name(), run.record.error))
     }))
 }

@@ -8,6 +8,9 @@ export type Schema<Name extends keyof components['schemas']> = components['schem
 const READ_TIMEOUT_MS = 15_000;
 const WRITE_TIMEOUT_MS = 60_000;
 
+/** The server names an action in words, and its spelling on the command line in parentheses. */
+export const withoutFlags = (message: string): string => message.replace(/ \((?:[^()]* )?--[a-z][^()]*\)/g, '');
+
 /** The server's error document. `status` is 0 if there was no response. */
 export class ApiError extends Error {
   readonly code: string;
@@ -19,7 +22,7 @@ export class ApiError extends Error {
     readonly body: unknown,
   ) {
     const document: { code?: string; message?: string; next_step?: string; retryable?: boolean } = Object(body);
-    super(document.message ?? `the server responded with HTTP status ${status}`);
+    super(withoutFlags(document.message ?? `the server responded with HTTP status ${status}`));
     this.code = document.code ?? 'unknown';
     this.nextStep = document.next_step ?? '';
     this.retryable = document.retryable ?? false;
@@ -28,6 +31,11 @@ export class ApiError extends Error {
   /** Whether the server was not reached, directly or behind a proxy. */
   get isDisconnected(): boolean {
     return this.status === 0 || (this.status > 500 && this.code === 'unknown');
+  }
+
+  /** Whether a change may have been made despite this error. */
+  get isUncertain(): boolean {
+    return this.status === 0 || this.status >= 500;
   }
 }
 

@@ -1,5 +1,5 @@
 // What pages use to talk to the server.
 
-export { ApiError, api, call, type Schema } from './client';
+export { ApiError, api, call, type Schema, withoutFlags } from './client';
 export { useCan, useMe } from './me';
-export { useAction, useLive, useLiveQuery } from './queries';
+export { useAction, useLive, useLiveQuery, useLostResponse } from './queries';

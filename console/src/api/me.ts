@@ -72,6 +72,12 @@ function rights({ root, keys, services }: Me) {
     key: (access: KeyAccess, key: Key) => covers(access, ordered(key), `${ordered(key) || '\0'}\0`),
     /** On every key with this prefix. */
     prefix: (access: KeyAccess, prefix: Key) => covers(access, ordered(prefix), prefixEnd(ordered(prefix))),
+    /** On some key with this prefix. */
+    within: (access: KeyAccess, prefix: Key) =>
+      root ||
+      intervals.some(
+        (range) => range[access] && range.end > ordered(prefix) && range.start < prefixEnd(ordered(prefix)),
+      ),
     anyKey: (access: KeyAccess) => root || keys.some((range) => range[access]),
   };
 }

@@ -10,6 +10,7 @@ import {
   useMutation,
   useQuery,
 } from '@tanstack/react-query';
+import { useEffect, useEffectEvent, useState } from 'react';
 import { toast } from '../ui/Toasts';
 import { ApiError, api, call } from './client';
 import type { paths } from './schema';
@@ -36,8 +37,8 @@ export const queryClient = new QueryClient({
 
 interface LiveOptions {
   enabled?: boolean;
-  /** Milliseconds between refreshes, or false for none. */
-  interval?: number | false;
+  /** Milliseconds between refreshes, or false for none. A function gets whether the last one has failed. */
+  interval?: number | false | ((failed: boolean) => number);
   /** Whether the previous data stays while that of new parameters loads. */
   keepPrevious?: boolean;
 }
@@ -53,7 +54,7 @@ export function useLiveQuery<T>(
     queryKey: key,
     queryFn: ({ signal }) => load(signal),
     enabled,
-    refetchInterval: interval,
+    refetchInterval: ({ state }) => (typeof interval === 'function' ? interval(!!state.error) : interval),
     refetchOnWindowFocus: interval !== false,
     placeholderData: (data, previous) => (enabled && previous && isSameSubject(previous.queryKey) ? data : undefined),
   });
@@ -116,4 +117,28 @@ export function useAction<Input = void, Result = unknown>(
     },
     onSettled: () => void queryClient.invalidateQueries(),
   });
+}
+
+/**
+ * Settles a save whose response was lost: it has succeeded once `isStored`, which compares the polled state with what was
+ * sent. Returns whether a save has had an unknown outcome, and may thus have been applied.
+ */
+export function useLostResponse(
+  action: { error: ApiError | null; isPending: boolean; isSuccess: boolean; reset: () => void },
+  isStored: boolean,
+  onSaved: () => void,
+): boolean {
+  const [isUncertain, setUncertain] = useState(false);
+  if (action.error?.isUncertain && !isUncertain) setUncertain(true);
+  const isSaved = isUncertain && isStored && !action.isPending && !action.isSuccess;
+  const settle = useEffectEvent(() => {
+    action.reset();
+    setUncertain(false);
+    toast("Saved, although the server's response was lost");
+    onSaved();
+  });
+  useEffect(() => {
+    if (isSaved) settle();
+  }, [isSaved]);
+  return isUncertain;
 }

@@ -17,6 +17,9 @@ import { useSessionEnd } from './sessionEnd';
 
 const HIDDEN_POLL_MS = 30_000;
 
+const troubleOf = ({ status }: ApiError) =>
+  ({ 401: 'Logged out', 403: 'Logged out', 429: 'Limited' })[status] ?? 'Offline';
+
 /** `loginError` is why the single sign-on that loaded this page has failed. */
 export function App({ loginError }: { loginError?: Error }) {
   const session = useQuery<Me, ApiError>({
@@ -45,7 +48,7 @@ export function App({ loginError }: { loginError?: Error }) {
       <StaleContext value={!!error || !me.server.has_leader}>
         <Router base={BASE} aroundNav={(go, to, options) => mayLeave() && go(to, options)}>
           <Layout
-            trouble={error ? (lost ? 'Offline' : 'Logged out') : !me.server.has_leader && 'No leader'}
+            trouble={error ? troubleOf(error) : !me.server.has_leader && 'No leader'}
             banner={<Banner error={lost} since={dataUpdatedAt} />}
           />
         </Router>

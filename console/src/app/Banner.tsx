@@ -1,9 +1,9 @@
-// Reports a lost connection or quorum, and a drain of the region, above every page.
+// Reports a lost connection or quorum, a quota of requests, and a drain of the region, above every page.
 
 import { type ApiError, type Schema, useLive, useMe } from '../api';
 import { drainText, useRegion } from '../lib/regions';
 import { BASE, hrefWith } from '../lib/url';
-import { Link, Notice, Text, Time } from '../ui';
+import { capitalized, Link, Notice, Text, Time } from '../ui';
 
 /** The addresses must be known before the connection is lost. */
 const MEMBERS_POLL_MS = 60_000;
@@ -45,7 +45,11 @@ export function Banner({ error, since }: { error: ApiError | null; since: number
   const elsewhere = <Elsewhere members={cluster.data?.members.filter(({ name }) => name !== server.name) ?? []} />;
   return (
     <div className="banner" aria-live="polite">
-      {error ? (
+      {error?.status === 429 ? (
+        <Notice tone="warn" title="Too many requests">
+          <Text>{capitalized(error.message)}</Text>. This page updates when its requests are admitted again.
+        </Notice>
+      ) : error ? (
         <Notice tone="warn" title="Connection lost">
           <Text>{error.isDisconnected ? `${server.name} does not respond` : error.message}</Text>. This page shows what
           was known{' '}

@@ -5,7 +5,7 @@ import { type FormEvent, type ReactNode, useState } from 'react';
 import { api, call, useAction } from '../api';
 import { Button, ErrorNotice, Field, Notice, Text } from '../ui';
 import { Logo } from './Logo';
-import { beginLogin, checkSession } from './singleSignOn';
+import { beginLogin, beginLoginElsewhere, checkSession } from './singleSignOn';
 
 /** What is shown before there is a session. */
 export function Entrance({ children }: { children: ReactNode }) {
@@ -20,13 +20,13 @@ export function Entrance({ children }: { children: ReactNode }) {
 }
 
 /** Shown only if the server has a provider. */
-function SingleSignOn() {
+function SingleSignOn({ keepsPage }: { keepsPage: boolean }) {
   const offer = useQuery({ queryKey: ['sso'], queryFn: () => call(api.GET('/v1/login/sso')) });
-  const begin = useAction(beginLogin);
+  const begin = useAction(() => beginLogin(location.href));
   if (!offer.data?.enabled) return null;
   return (
     <>
-      <Button variant="primary" busy={begin.isPending} onClick={() => begin.mutate()}>
+      <Button variant="primary" busy={begin.isPending} onClick={keepsPage ? beginLoginElsewhere : () => begin.mutate()}>
         Use single sign-on
       </Button>
       <ErrorNotice error={begin.error} />
@@ -34,8 +34,9 @@ function SingleSignOn() {
   );
 }
 
-export function LoginForm({ previousUser = '', earlierError }: { previousUser?: string; earlierError?: Error }) {
-  const [user, setUser] = useState(previousUser);
+/** With `previousUser`, the form is over a page. */
+export function LoginForm({ previousUser, earlierError }: { previousUser?: string; earlierError?: Error }) {
+  const [user, setUser] = useState(previousUser ?? '');
   const [password, setPassword] = useState('');
   const login = useAction(async () => {
     await call(api.POST('/v1/login', { body: { user, password, cookie: true } }));
@@ -43,13 +44,10 @@ export function LoginForm({ previousUser = '', earlierError }: { previousUser?: 
   });
 
   // The server prefers a cookie to a certificate, even one that has expired.
-  const certificate = useAction(
-    async () => {
-      await call(api.POST('/v1/logout'));
-      await checkSession('the browser sent no certificate of a user; import one, and restart the browser');
-    },
-    { onSuccess: () => location.reload() },
-  );
+  const certificate = useAction(async () => {
+    await call(api.POST('/v1/logout'));
+    await checkSession('the browser sent no certificate of a user; import one, and restart the browser');
+  });
 
   function submit(event: FormEvent) {
     event.preventDefault();
@@ -63,7 +61,7 @@ export function LoginForm({ previousUser = '', earlierError }: { previousUser?: 
           <Text>{earlierError.message}</Text>
         </Notice>
       )}
-      <SingleSignOn />
+      <SingleSignOn keepsPage={previousUser !== undefined} />
       <Field label="User">
         <input
           required
@@ -79,7 +77,7 @@ export function LoginForm({ previousUser = '', earlierError }: { previousUser?: 
       <Field label="Password">
         <input
           type="password"
-          data-autofocus={previousUser !== ''}
+          data-autofocus={!!previousUser}
           autoComplete="current-password"
           value={password}
           onChange={(event) => setPassword(event.target.value)}

@@ -5,7 +5,7 @@ import { Link, useLocation } from 'wouter';
 import { api, call, useCan, useMe } from '../api';
 import { useRegion } from '../lib/regions';
 import { toggleTheme, useTheme } from '../lib/theme';
-import { mayLeave } from '../lib/unsaved';
+import { mayLogOut } from '../lib/unsaved';
 import { BASE } from '../lib/url';
 import { Badge, Button, Icon, Text, toast } from '../ui';
 import { Logo } from './Logo';
@@ -13,7 +13,7 @@ import { pageAt, SECTIONS } from './pages';
 import { endSession } from './sessionEnd';
 
 function logOut() {
-  if (!mayLeave()) return;
+  if (!mayLogOut()) return;
   call(api.POST('/v1/logout')).then(endSession, (error: Error) =>
     toast(`You are still logged in: ${error.message}`, 'bad'),
   );

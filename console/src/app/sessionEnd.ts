@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from 'react';
 import { createStore } from '../lib/store';
+import { forgetEdits } from '../lib/unsaved';
 
 const isLoggedOut = createStore(false);
 
@@ -21,11 +22,7 @@ export function useSessionEnd(user: string | null | undefined): boolean {
   const hasEnded = isLoggedOut.useValue() || (!!user && !!firstUser && user !== firstUser);
   useEffect(() => {
     if (!hasEnded) return;
-    try {
-      sessionStorage.clear();
-    } catch {
-      // The browser blocks site data, so there is none.
-    }
+    forgetEdits();
     location.reload();
   }, [hasEnded]);
   return hasEnded;

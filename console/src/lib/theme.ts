@@ -1,5 +1,6 @@
 // Light or dark: the system's preference, unless the user has chosen the other.
 
+import { withStorage } from './storage';
 import { createStore } from './store';
 
 type Theme = 'light' | 'dark';
@@ -9,22 +10,13 @@ const prefersDark = matchMedia('(prefers-color-scheme: dark)');
 const system = (): Theme => (prefersDark.matches ? 'dark' : 'light');
 const theme = createStore(system());
 
-/** Storage throws if the browser blocks site data. A choice then lasts until the next load. */
-function withStorage<T>(use: (storage: Storage) => T): T | undefined {
-  try {
-    return use(localStorage);
-  } catch {
-    return undefined;
-  }
-}
-
 function show(shown: Theme) {
   document.documentElement.dataset.theme = shown;
   theme.set(shown);
 }
 
 function showPreferred() {
-  const chosen = withStorage((storage) => storage.getItem(STORAGE_KEY));
+  const chosen = withStorage('localStorage', (storage) => storage.getItem(STORAGE_KEY));
   show(chosen === 'light' || chosen === 'dark' ? chosen : system());
 }
 
@@ -35,6 +27,8 @@ export const useTheme = theme.useValue;
 
 export function toggleTheme() {
   const next = theme.get() === 'dark' ? 'light' : 'dark';
-  withStorage((storage) => (next === system() ? storage.removeItem(STORAGE_KEY) : storage.setItem(STORAGE_KEY, next)));
+  withStorage('localStorage', (storage) =>
+    next === system() ? storage.removeItem(STORAGE_KEY) : storage.setItem(STORAGE_KEY, next),
+  );
   show(next);
 }

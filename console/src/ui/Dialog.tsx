@@ -1,6 +1,7 @@
 // Modal dialogs. One is open while it is rendered; the browser traps and restores the focus.
 
 import { type FormEvent, type ReactNode, useId, useLayoutEffect, useRef, useState } from 'react';
+import { ApiError } from '../api/client';
 import { Button } from './Button';
 import { ErrorNotice } from './feedback';
 import { toast } from './Toasts';
@@ -83,7 +84,10 @@ export function Confirm({ confirm, danger, disabled, action, onConfirm, onClose,
       if (form.isConnected) onClose();
     } catch (failure) {
       if (form.isConnected) setError(failure);
-      else toast(`${confirm} failed: ${failure instanceof Error ? failure.message : failure}`, 'bad');
+      else {
+        const outcome = failure instanceof ApiError && failure.isUncertain ? 'may have failed' : 'failed';
+        toast(`${confirm} ${outcome}: ${failure instanceof Error ? failure.message : failure}`, 'bad');
+      }
     }
     setBusy(false);
   }

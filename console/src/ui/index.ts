@@ -9,6 +9,7 @@ export { Checkbox, Field, SearchField, Segmented, Select, Toolbar } from './form
 export { Icon, type IconName } from './Icon';
 export { Badge, Meter, Stat, Stats, Tag, type Tone } from './indicators';
 export { Card, Facts, Page, Tabs } from './Page';
+export { ProblemNotices, ProblemTexts, toneOf } from './Problems';
 export { ServiceLinks } from './ServiceLinks';
 export { type Column, Pager, Table } from './Table';
 export { printable, ServiceName, Text } from './Text';

@@ -19,7 +19,7 @@ mod share;
 mod status;
 
 pub use group::{Change, Group};
-pub use share::{Batch, Ending, Share};
+pub use share::{Batch, Ending, RECOVERY, Share};
 pub use status::{PartitionState, PartitionStatus, Status, WorkerState, WorkerStatus};
 
 /// The highest count. Two bitmaps of this size fit into an instance's metadata.

@@ -1,5 +1,7 @@
 //! The values of a group's keys. Readers ignore fields that they do not know.
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +40,9 @@ pub struct Worker {
     pub leaving: bool,
     /// The partitions whose work is slow to end.
     pub slow: Vec<String>,
+    /// The latest error of each partition whose work has failed, and has not run for a minute since.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub errors: BTreeMap<String, String>,
 }
 
 /// The partitions that are assigned to one worker.

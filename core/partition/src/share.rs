@@ -22,6 +22,8 @@ const AFTER_RETURN: Duration = Duration::from_secs(1);
 /// The pause after a failure doubles from the first to the second.
 const FIRST_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
+/// Work that has run for this long has recovered from its earlier failures.
+pub const RECOVERY: Duration = MAX_BACKOFF.saturating_mul(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -95,6 +97,12 @@ impl Share {
         surplus.map(str::to_owned).collect()
     }
 
+    /// Whether the plan has this partition.
+    #[must_use]
+    pub fn is_assigned(&self, name: &str) -> bool {
+        self.assigned.contains(name)
+    }
+
     /// The next writes. Releases come first, because another worker waits for them.
     #[must_use]
     pub fn batch(&self, now: Duration) -> Batch {
@@ -139,7 +147,7 @@ impl Share {
         let State::Working { token, since } = entry.state else {
             return;
         };
-        if ending != Ending::Failed || now.saturating_sub(since) > 2 * MAX_BACKOFF {
+        if ending != Ending::Failed || now.saturating_sub(since) > RECOVERY {
             entry.backoff = Duration::ZERO;
         }
         let pause = match ending {

@@ -62,6 +62,8 @@ pub struct PartitionStatus {
     pub token: Option<i64>,
     /// The id of the worker that should own it.
     pub assigned: Option<String>,
+    /// The error with which its work has last failed on that worker, until it has run for a minute.
+    pub error: Option<String>,
 }
 
 /// The state of a partition.
@@ -157,6 +159,7 @@ impl Group {
                 owner: owner.map(|(id, _)| id.clone()),
                 token: owner.map(|&(_, token)| token),
                 assigned: assigned.cloned(),
+                error: assigned.and_then(|id| self.workers.get(id)?.errors.get(name).cloned()),
             }
         };
         let set = self.partitions();

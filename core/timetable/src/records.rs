@@ -1,5 +1,7 @@
 //! The keys and JSON values in a job's directory, which `docs/reference/recipes.md` describes.
 
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +13,10 @@ pub const SCHEDULE: &str = "schedule";
 pub const RUNNING: &str = "running/";
 /// The directory of the [`RunRecord`]s of completed times.
 pub const DONE: &str = "done/";
+/// The directory of the [`Unfinished`] times.
+pub const UNFINISHED: &str = "unfinished/";
+/// The key of the [`Horizon`].
+pub const HORIZON: &str = "horizon";
 /// The directory of the replicas that follow a schedule, by its id.
 pub const REPLICAS: &str = "replicas/";
 
@@ -81,6 +87,117 @@ pub struct RunRecord {
     /// The error of a failed job.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+}
+
+/// A time that a schedule has begun or was asked to run, and has not completed.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Unfinished {
+    /// The runs that have begun.
+    pub attempts: u32,
+    /// Whether somebody has asked for this run, whatever the time is.
+    pub requested: bool,
+    /// The latest of those runs.
+    pub run: RunRecord,
+}
+
+impl Unfinished {
+    /// The value that asks a replica for a run.
+    #[must_use]
+    pub fn request() -> Vec<u8> {
+        encode(&Self {
+            requested: true,
+            ..Self::default()
+        })
+    }
+}
+
+/// The end of a job's memory.
+#[derive(Deserialize)]
+pub struct Horizon {
+    /// The newest time whose record has been deleted.
+    pub time: i64,
+}
+
+/// The state of a scheduled time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// A replica has its run.
+    Running,
+    /// Its run was cut off, and no replica has taken it over.
+    Unfinished,
+    /// Somebody has asked for its run, which has not begun.
+    Requested,
+    /// It is not run again.
+    Done(Outcome),
+}
+
+impl RunState {
+    /// The name in JSON and tables.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Unfinished => "unfinished",
+            Self::Requested => "requested",
+            Self::Done(outcome) => outcome.name(),
+        }
+    }
+}
+
+/// A scheduled time with its latest run.
+#[derive(Clone, Debug)]
+pub struct Run {
+    /// In Unix milliseconds.
+    pub scheduled_ms: i64,
+    /// Whether it is in progress, and how it has ended.
+    pub state: RunState,
+    /// The stored record.
+    pub record: RunRecord,
+}
+
+impl Run {
+    /// Reads a key of the directory [`RUNNING`], [`UNFINISHED`] or [`DONE`].
+    #[must_use]
+    pub fn read(directory: &str, key: &[u8], value: &[u8]) -> Option<Self> {
+        let (state, record) = match directory {
+            RUNNING => (RunState::Running, decode(value).unwrap_or_default()),
+            UNFINISHED => match decode(value).unwrap_or_default() {
+                Unfinished {
+                    attempts: 0, run, ..
+                } => (RunState::Requested, run),
+                Unfinished { run, .. } => (RunState::Unfinished, run),
+            },
+            _ => {
+                let record: RunRecord = decode(value).unwrap_or_default();
+                // Release 0.4.0 records only successes, without an outcome.
+                (
+                    RunState::Done(record.outcome.unwrap_or(Outcome::Succeeded)),
+                    record,
+                )
+            }
+        };
+        Some(Self {
+            scheduled_ms: time_of(key)?,
+            state,
+            record,
+        })
+    }
+}
+
+/// Joins the runs of the three directories. A time that is in several of them counts as done, or else as running.
+#[must_use]
+pub fn join([mut running, mut unfinished, done]: [Vec<Run>; 3]) -> Vec<Run> {
+    let mut times = BTreeSet::from_iter(done.iter().map(|run| run.scheduled_ms));
+    running.retain(|run| times.insert(run.scheduled_ms));
+    unfinished.retain(|run| times.insert(run.scheduled_ms));
+    [running, unfinished, done].concat()
+}
+
+/// The key of a scheduled time in a directory.
+#[must_use]
+pub fn entry(directory: &str, time: i64) -> String {
+    format!("{directory}{time:015}")
 }
 
 /// The scheduled time in the key of a run.

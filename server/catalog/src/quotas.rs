@@ -161,7 +161,7 @@ fn check(catalog: &Catalog, subject: &Subject, quota: &v1::Quota) -> Result<(), 
             .find(|user| quota.users.binary_search(user).is_ok())
         {
             let why = format!(
-                "user {user} already belongs to {other}; first remove it there with 'quorate quota set {other} --users'"
+                "user {user} already belongs to {other}; first remove it there ('quorate quota set {other} --users')"
             );
             return Err(Error::new(ErrorCode::Conflict, why));
         }

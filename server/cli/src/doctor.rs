@@ -7,14 +7,13 @@ use quorate_server_base::authority;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::{
-    Finding, Note, Severity, check_documents, check_own_certificate, check_services, diagnose,
-    note_outdated_grays,
+    Finding, Note, Severity, check_documents, check_own_certificate, diagnose, note_outdated_grays,
 };
 use serde_json::{Value, json};
 
 use super::output::Format;
 use super::survey::{Direct, survey};
-use super::{Context, Ending, documents, reach, services, traffic};
+use super::{Context, Ending, documents, http_api, reach};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -26,10 +25,13 @@ Examples:
 It checks the quorum, the number of voters, advertised addresses, replication lag, fsync latency, clock skew, quota and \
 disk space, alarms, compaction, versions, the expiry of certificates and join tokens, obstacles to a restart, \
 the registry's warm-up, ports without TLS or authentication, the services \
-that you may discover, and the documents that you may read. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
+that you may discover, and the queues, schedules, partitions and documents that you may read. It changes nothing, needs no quorum, and takes at most twice --request-timeout.
 
 It exits with 10 if it finds an error, with 7 if no endpoint responds, and with 0 otherwise. Notes, such as on a cluster \
 without backups, go to stderr and never change the exit code.";
+
+/// The problems of services and jobs that are listed.
+const MAX_PROBLEMS: &str = "20";
 
 #[derive(Args, Debug)]
 pub struct DoctorArguments {
@@ -40,16 +42,14 @@ pub struct DoctorArguments {
 
 pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending {
     let connection = &context.connection;
-    let listing = tokio::time::timeout(connection.request_timeout, services::list(connection, "*"));
     let drifting = tokio::time::timeout(
         connection.request_timeout,
         documents::all_with_drift(connection),
     );
-    let (survey, listed, drifting, failing) = tokio::join!(
+    let (survey, problems, drifting) = tokio::join!(
         Box::pin(survey(context, Direct::All)),
-        Box::pin(listing),
-        Box::pin(drifting),
-        Box::pin(traffic::failing(connection, "*", false))
+        Box::pin(http_api::problems(connection, &[("limit", MAX_PROBLEMS)])),
+        Box::pin(drifting)
     );
     survey.require_access()?;
     let failed = survey.endpoints.iter().filter_map(|endpoint| {
@@ -68,11 +68,8 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         let now = authority::now().as_secs().cast_signed();
         findings.extend(check_own_certificate(&path, leaf, now));
     }
-    match listed {
-        Ok(Ok(listed)) => findings.extend(check_services(&listed.services, &failing)),
-        Ok(Err(failure)) => warn(format!("services were not checked: {failure}")),
-        Err(_) => warn("services were not checked: no list in time"),
-    }
+    http_api::warn_of_unchecked(&problems);
+    findings.extend(problems.findings());
     let mut notes = Vec::from_iter(survey.clusters.iter().flat_map(|cluster| cluster.notes()));
     match drifting {
         Ok(Ok(documents)) => {
@@ -103,7 +100,7 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
         Format::Json => context.printer.json(&json!(findings))?,
         Format::Table => {
             for finding in &findings {
-                let (severity, code) = (finding.severity.name(), finding.code);
+                let (severity, code) = (finding.severity.name(), &finding.code);
                 print(context, &format!("{severity} [{code}] {}", finding.problem))?;
                 print(context, &format!("    Fix: {}", finding.advice))?;
             }

@@ -25,6 +25,7 @@ mod file_mode;
 
 pub mod gateway;
 pub mod held;
+mod http_api;
 pub mod input_file;
 pub mod job;
 mod kv;

@@ -10,7 +10,6 @@ use quorate_proto::v1::{ListLinksRequest, ListServicesRequest, ListServicesRespo
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::links::state::Links;
-use quorate_server_diagnosis::problems_of;
 use quorate_types::origin::{DRAINED_METADATA, ORIGIN_METADATA, STALE_METADATA, STANDBY_METADATA};
 use quorate_types::worker;
 use serde_json::{Value, json};
@@ -20,8 +19,8 @@ use super::auth::warn_if_filtered;
 use super::command::Signals;
 use super::output::Format;
 use super::registry_calls::{discover, key, out_of_service};
-use super::traffic::{ejected, failing};
-use super::{Connection, Context, Ending, With, edge_state};
+use super::traffic::ejected;
+use super::{Connection, Context, Ending, With, edge_state, http_api};
 
 /// Longer than the server waits for a member that is down.
 const LINKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,8 +34,8 @@ pub struct ServicesArguments {
 
 pub(super) const SERVICES_EXAMPLES: &str = "\
 CALLABLE counts the instances that can take calls: up, in service, with a weight, not ejected, in no lane, and reached \
-by a route of the policy. PROBLEMS names routes without instances, instances that were recently lost, and calls that \
-fail or are refused. If links copy instances from other regions, the column COPIES counts them; the other columns are \
+by a route of the policy. PROBLEMS has the same problems as 'quorate doctor' and the console, such as routes without \
+instances, or calls that fail. If links copy instances from other regions, the column COPIES counts them; the other columns are \
 of this region alone.";
 
 pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending {
@@ -49,10 +48,20 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     // The SDK also tries the backup endpoints, but its list has no capacity.
     let named = arguments.all_namespaces.then_some(namespace);
     let services = context.call(context.client.list_services(named)).await?;
-    let (listed, mut failing) = tokio::join!(
+    let scope = [("namespace", namespace), ("limit", "10000")];
+    let (listed, found) = tokio::join!(
         Box::pin(list(connection, namespace)),
-        Box::pin(failing(connection, namespace, true))
+        Box::pin(http_api::problems(connection, &scope))
     );
+    http_api::warn_of_unchecked(&found);
+    let mut problems = HashMap::<_, Vec<_>>::new();
+    for listed in found.problems {
+        let (namespace, name) = (listed.namespace.unwrap_or_default(), listed.name);
+        problems
+            .entry(ServiceKey { namespace, name })
+            .or_default()
+            .push(listed.problem.text);
+    }
     let listed = listed.unwrap_or_default();
     warn_if_filtered(listed.filtered);
     let summaries = listed.services.iter();
@@ -61,13 +70,8 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     let rows = services.iter().map(|one| {
         let key = ServiceKey::from(&one.service);
         let summary = summaries.get(&Some(key.clone())).copied();
-        let problems = summary.into_iter().flat_map(problems_of);
         let copies = summary.map_or(0, |one| one.copies);
-        // A service may run in other regions only.
-        let problems =
-            problems.filter(|problem| !problem.outage || one.instances > 0 || copies == 0);
-        let problems = problems.map(|problem| problem.text);
-        let problems = Vec::from_iter(problems.chain(failing.remove(&key)));
+        let problems = problems.remove(&key);
         let mut row: Vec<Value> = vec![
             key.namespace.into(),
             key.name.into(),
@@ -80,7 +84,7 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
                 .into(),
         ];
         row.extend(has_copies.then(|| copies.into()));
-        row.push((!problems.is_empty()).then(|| problems.join("; ")).into());
+        row.push(problems.map(|texts| texts.join("; ")).into());
         row
     });
     let mut columns = vec![

@@ -2,6 +2,7 @@
 //!
 //! The codes are stable. `docs/operations/health.md` lists them with their thresholds.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -54,7 +55,7 @@ impl Severity {
 pub struct Finding {
     pub severity: Severity,
     /// A stable identifier, such as `member_down`. The texts may change.
-    pub code: &'static str,
+    pub code: Cow<'static, str>,
     /// The member's ID in hexadecimal; null if it concerns the whole cluster.
     #[schema(required)]
     pub(crate) member: Option<String>,
@@ -69,7 +70,7 @@ pub(super) fn warning(
 ) -> Finding {
     Finding {
         severity: Severity::Warning,
-        code,
+        code: code.into(),
         member: None,
         problem: problem.into(),
         advice: advice.into(),

@@ -40,7 +40,7 @@ fn healthy(voters: u64) -> ClusterView {
 fn codes(findings: &[Finding]) -> String {
     let manual = include_str!("../../../docs/operations/health.md");
     let codes = findings.iter().map(|finding| {
-        let (code, severity) = (finding.code, finding.severity);
+        let (code, severity) = (&finding.code, finding.severity);
         assert!(
             manual.contains(&format!("| `{code}` | {} |", severity.name())),
             "{code}"

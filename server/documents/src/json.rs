@@ -77,6 +77,8 @@ pub struct Version {
     inherits: Vec<String>,
     /// The names of its secrets.
     secrets: Vec<String>,
+    /// The version that it builds on, or 0. A draft can be released only while that version is current.
+    base: u64,
     /// The version that it is a copy of.
     #[schema(required)]
     restores: Option<u64>,
@@ -214,6 +216,7 @@ impl Version {
             size_bytes: version.size,
             inherits: version.inherits.iter().map(full_name).collect(),
             secrets: version.secret_names.clone(),
+            base: version.base,
             restores: Some(version.restores).filter(|number| *number > 0),
             author: version.signature.clone().unwrap_or_default().into(),
             approval: version.approval.clone().map(Into::into),

@@ -27,7 +27,7 @@ pub fn names(version: &ConfigVersion) -> Result<BTreeMap<String, Problem>, Probl
             let malformed = "a secret is written ${secret:NAME}, with up to 64 letters, digits, '.', '_' or '-'";
             let (name, _) = placeholder(rest).ok_or_else(|| place.problem("", malformed))?;
             let why =
-                format!("the secret {name} has no value; give one, as with --secret {name}=FILE");
+                format!("the secret {name} has no value; give one (as with --secret {name}=FILE)");
             names
                 .entry(name.to_owned())
                 .or_insert_with(|| place.problem("", why));

@@ -20,6 +20,7 @@ use quorate_server_node::quotas::ClusterUse;
 use quorate_store::Catalog;
 use quorate_types::Error;
 
+use super::browse::survey::Surveyor;
 use super::inventory::Census;
 use super::recent::Recent;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
@@ -28,6 +29,9 @@ use super::{Caller, RegistryChange, Service, audit};
 
 /// The longest wait for the reports of other members.
 const MAX_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The list of problems shares a survey of the jobs for this long, and waits this long for one.
+const SURVEY_TIME: Duration = Duration::from_secs(1);
 
 /// Applies operators' changes to the catalog.
 pub(super) struct Admin {
@@ -39,6 +43,7 @@ pub(super) struct Admin {
     pub(super) link_reports: Recent<Vec<v1::MemberStatus>>,
     pub(super) census: Recent<Census>,
     pub(super) ranking: Recent<Ranking>,
+    pub(super) surveyor: Surveyor,
     pub(super) quota_use: Recent<ClusterUse>,
 }
 
@@ -53,6 +58,7 @@ impl Admin {
             link_reports: Recent::new(),
             census: Recent::new(),
             ranking: Recent::new(),
+            surveyor: Surveyor::new(SURVEY_TIME, SURVEY_TIME),
             quota_use: Recent::new(),
         }
     }

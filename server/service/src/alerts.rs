@@ -1,16 +1,18 @@
 //! `quorate.v1.Alerts`: the alerts, their history and their silences, and a test of this member's receivers.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 
 use futures::future::join_all;
 use quorate_alert::{Notification, silence};
 use quorate_auth::{ServiceRight, all_services};
-use quorate_proto::v1;
+use quorate_proto::{convert, v1};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::receivers::{Kind, Receiver};
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::{Catalog, alert_history, alerts, silences};
 use quorate_server_node::member::Member;
+use quorate_types::ServiceKey;
 
 use super::admin::Admin;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
@@ -178,6 +180,19 @@ fn firing(catalog: &Catalog) -> Vec<v1::Alert> {
     alerts.retain(|alert| alert.ends_at_ms == 0 && !catalog.is_standby());
     alerts.iter_mut().for_each(|alert| alert.deliveries.clear());
     alerts
+}
+
+/// One firing alert of each service that has any.
+pub(super) fn firing_by_service(catalog: &Catalog) -> HashMap<ServiceKey, v1::Alert> {
+    let mut alerts = firing(catalog);
+    alerts.retain(|alert| !quorate_alert::is_of_document(alert));
+    let keyed = |alert: v1::Alert| {
+        Some((
+            convert::service_key(Some(alert.service.as_ref()?)).ok()?,
+            alert,
+        ))
+    };
+    alerts.into_iter().filter_map(keyed).collect()
 }
 
 fn is_in(requested: &str, namespace: &str) -> bool {

@@ -16,7 +16,7 @@
 //! - `access`: rights on services; `audit`, `audit_log`: the record of who changed what; `standby`: mirrors and promotion;
 //! - `traffic`, `top`: queries of traffic statistics; the busiest and the failing services;
 //! - `diagnosis`: the cluster's state and findings; `edges`: its edge nodes; `links`: its links to other regions;
-//! - `recent`: shares a costly result among requests;
+//! - `problems`: those of all services and jobs; `recent`: shares a costly result among requests;
 //! - `rollouts`, `alerts`: canary rollouts; the list of alerts, and a test of their delivery;
 //! - `permitted`: the checked access to the registry from which a front end builds operations of its own;
 //! - `site`: a member or an edge node; `throttle`: load shedding; `probe_target`: which host a client may have probed;
@@ -58,6 +58,7 @@ mod overrides;
 mod permitted;
 mod policies;
 mod probe_target;
+mod problems;
 mod queues;
 mod quotas;
 mod range_stream;
@@ -95,7 +96,7 @@ pub use self::connection_session::ConnectionSession;
 pub use self::edges::{EdgeNodeFilter, EdgeNodePage, list_edges};
 pub use self::inventory::{
     DocumentEvent, InstanceListing, ListedService, ServiceCounts, ServiceFilter, ServiceHealth,
-    ServiceTotals,
+    ServiceTotals, ServiceVerdict,
 };
 pub use self::overrides::RegistryChange;
 pub use self::permitted::{Permitted, Replacement, Trusted};

@@ -1,17 +1,23 @@
-//! The busiest and the failing services of all namespaces.
+//! The busiest and the failing services of all namespaces, and the problems that their calls show.
 //!
 //! Ranking needs every service's statistics from the data nodes, so all callers share one ranking per report interval.
 
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_alert::Problem;
 use quorate_proto::v1;
 use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_diagnosis::call_problems;
 use quorate_server_node::member::Member;
 use quorate_traffic::view::{self, CallProblem};
+use quorate_types::ServiceKey;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
 
+use super::admin::Admin;
 use super::registry_admission::ALL_NAMESPACES;
 use super::{Caller, Service};
 
@@ -88,6 +94,26 @@ pub(super) struct Ranking {
     services: Vec<TopService>,
     declining: Vec<DecliningService>,
     partial: Vec<String>,
+    pub(super) calls: HashMap<ServiceKey, Calls>,
+}
+
+/// The calls to one service.
+pub(super) struct Calls {
+    pub(super) total: view::Figures,
+    pub(super) problems: Vec<Problem>,
+}
+
+impl Admin {
+    /// The ranking of this report interval, or after `patience` the previous one.
+    pub(super) async fn ranking_within(&self, patience: Duration) -> Option<Arc<Ranking>> {
+        let (interval, ranking) = (
+            self.member.traffic().interval(),
+            Box::pin(rank(self.member.clone())),
+        );
+        self.ranking
+            .get_or_previous(interval, patience, ranking)
+            .await
+    }
 }
 
 impl Service {
@@ -146,12 +172,47 @@ impl Service {
 }
 
 async fn rank(member: Member) -> Ranking {
+    let ((totals, mut partial), (by_instance, more)) = tokio::join!(
+        Box::pin(query_all(&member, false)),
+        Box::pin(query_all(&member, true))
+    );
+    partial.extend(more);
+    partial.sort();
+    partial.dedup();
+    let mut declining = Vec::from_iter(totals.iter().filter_map(decline));
+    declining.sort_by(|one, other| one.success_ratio.total_cmp(&other.success_ratio));
+    let mut services = Vec::from_iter(totals.iter().filter_map(summarize));
+    services.sort_by(|one, other| other.rate.total_cmp(&one.rate));
+    let outliers = by_instance
+        .into_iter()
+        .map(|service| (service.qualified_name, service.rows));
+    let mut outliers: HashMap<_, _> = outliers.collect();
+    let calls = totals.into_iter().filter_map(|mut service| {
+        let total = Some(service.rows.pop()?.figures).filter(view::Figures::has_calls)?;
+        let outliers = outliers.remove(&service.qualified_name).unwrap_or_default();
+        let problems = call_problems(Some(&total), &outliers);
+        Some((
+            ServiceKey::new(&service.namespace, &service.name).ok()?,
+            Calls { total, problems },
+        ))
+    });
+    Ranking {
+        services,
+        declining,
+        partial,
+        calls: calls.collect(),
+    }
+}
+
+/// The totals of all services, or their outliers `by_instance`; and why calls may be missing.
+async fn query_all(member: &Member, by_instance: bool) -> (Vec<view::Service>, Vec<String>) {
     let deadline = Instant::now() + RANKING_TIMEOUT;
-    let (mut services, mut partial) = (Vec::<TopService>::new(), Vec::new());
-    let mut declining = Vec::<DecliningService>::new();
+    let (mut services, mut partial) = (Vec::new(), Vec::new());
     let mut query = v1::TrafficQuery {
         namespace: ALL_NAMESPACES.to_owned(),
         limit: u32::MAX,
+        by_instance,
+        served: by_instance,
         ..v1::TrafficQuery::default()
     };
     loop {
@@ -167,22 +228,15 @@ async fn rank(member: Member) -> Ranking {
         };
         query.after = page.next.take();
         partial.append(&mut page.partial);
-        let called = view::Traffic::from(page).services;
-        declining.extend(called.iter().filter_map(decline));
-        services.extend(called.into_iter().filter_map(summarize));
+        for mut service in view::Traffic::from(page).services {
+            service.rows.retain(|row| !by_instance || row.is_outlier);
+            services.extend((!service.rows.is_empty()).then_some(service));
+        }
         if query.after.is_none() {
             break;
         }
     }
-    services.sort_by(|one, other| other.rate.total_cmp(&one.rate));
-    partial.sort();
-    partial.dedup();
-    declining.sort_by(|one, other| one.success_ratio.total_cmp(&other.success_ratio));
-    Ranking {
-        services,
-        declining,
-        partial,
-    }
+    (services, partial)
 }
 
 fn decline(service: &view::Service) -> Option<DecliningService> {
@@ -200,11 +254,11 @@ fn decline(service: &view::Service) -> Option<DecliningService> {
 }
 
 /// An ungrouped query has one row for each service.
-fn summarize(service: view::Service) -> Option<TopService> {
+fn summarize(service: &view::Service) -> Option<TopService> {
     let figures = &service.rows.first()?.figures;
     figures.has_calls().then(|| TopService {
-        namespace: service.namespace,
-        name: service.name,
+        namespace: service.namespace.clone(),
+        name: service.name.clone(),
         rate: figures.rate,
         error_ratio: figures.error_ratio.unwrap_or(0.0),
         refusal_ratio: figures.refusal_ratio.unwrap_or(0.0),

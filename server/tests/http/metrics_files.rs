@@ -46,7 +46,10 @@ const SECTIONS: &[(&str, &str)] = &[
     ("quorate_store_", "Key-value store"),
     ("quorate_standby", "Standby"),
     ("quorate_quota_", "Quotas"),
-    ("quorate_partition_", "Partitions"),
+    ("quorate_job_", "Jobs"),
+    ("quorate_queue_", "Jobs"),
+    ("quorate_schedule_", "Jobs"),
+    ("quorate_partition_", "Jobs"),
     ("quorate_backup", "Backups"),
     ("quorate_edge", "Edge nodes"),
     ("quorate_log_lines_", "Process"),
@@ -71,9 +74,14 @@ async fn full_scrape() -> String {
     let cluster = Cluster::start_binary(binary, 2, &pki.peer_flags()).unwrap();
     let server = &cluster.members()[cluster.leader().await.unwrap()];
     let mut kv = KvClient::new(connect(server).await.unwrap());
-    for (key, value) in [("set", r#"{"count":1}"#), ("workers/w", "{}")] {
+    for (key, value) in [
+        ("partitions/collectors/set", r#"{"count":1}"#),
+        ("partitions/collectors/workers/w", "{}"),
+        ("queue/mails/dead/1", ""),
+        ("once/backup/done/1", ""),
+    ] {
         let put = PutRequest {
-            key: format!("__quorate/partitions/collectors/{key}").into(),
+            key: format!("__quorate/{key}").into(),
             value: value.into(),
             ..PutRequest::default()
         };
@@ -91,6 +99,7 @@ async fn full_scrape() -> String {
             "quorate_peer_up",
             "quorate_registry_service_instances",
             "quorate_partition_worker_owned_partitions",
+            "quorate_schedule_replicas",
         ] {
             ensure!(text.contains(&format!("{name}{{")), "no {name}");
         }

@@ -3,8 +3,10 @@
 import { useState } from 'react';
 import { api, call, type Schema, useAction } from '../../api';
 import { plural } from '../../lib/format';
+import { splitName } from '../../lib/names';
 import { navigate } from '../../lib/url';
 import { Checkbox, Confirm, Field, Text } from '../../ui';
+import { pitfall } from '../keys/prefixes';
 import { roleHref } from './names';
 import { type Permission, permissionsOf, Scope } from './permissions';
 
@@ -127,7 +129,11 @@ export function GrantKeys({ role, users, onClose }: Props) {
           ))}
         </select>
       </Field>
-      {scope !== 'all' && <Field label={KEY_LABELS[scope]}>{keyInput}</Field>}
+      {scope !== 'all' && (
+        <Field label={KEY_LABELS[scope]} error={pitfall(key)}>
+          {keyInput}
+        </Field>
+      )}
       {scope === 'range' && (
         <Field label="End" hint="It is not part of the range. Empty for no end.">
           {endInput}
@@ -143,20 +149,21 @@ export function GrantServices({ role, users, onClose }: Props) {
   const [namespace, namespaceInput] = useText('default');
   const [service, serviceInput] = useText();
   const [rights, boxes] = useRights(SERVICE_RIGHTS);
-  const scope = { namespace: namespace.trim(), service: service.trim() };
+  const [within, name] = splitName(service.trim(), namespace.trim());
+  const scope = { namespace: within, service: name };
   const grant = useAction(() => setRights(role, { rights, add: true, ...scope }), { success: 'Granted' });
   return (
     <Confirm
       title="Grant rights on services"
       confirm="Grant"
-      disabled={rights.length === 0 || !service.trim()}
+      disabled={rights.length === 0 || !name}
       onConfirm={() => grant.mutateAsync()}
       onClose={onClose}
     >
       <Field label="Namespace" hint="* is every namespace.">
         {namespaceInput}
       </Field>
-      <Field label="Service" hint="A final * makes it a prefix, so * is every service.">
+      <Field label="Service" hint="NAME or NAMESPACE/NAME. A final * makes it a prefix, so * is every service.">
         {serviceInput}
       </Field>
       {boxes}

@@ -2,6 +2,7 @@
 
 import { useState } from 'react';
 import { api, call, useAction, useCan } from '../../api';
+import { qualifiedName, splitName } from '../../lib/names';
 import { Button, Confirm, Field, printable } from '../../ui';
 import { ReasonField } from '../policies/signature';
 import { denial } from '../services/model';
@@ -24,13 +25,14 @@ export function SilenceButton({ alert, open }: { alert: Alert; open: (target: Si
 export function SilenceDialog({ target, onClose }: { target: SilenceTarget; onClose: () => void }) {
   const [form, setForm] = useState({
     namespace: target.namespace,
-    service: target.service ?? '',
+    service: target.service?.includes('/') ? qualifiedName(target.namespace, target.service) : (target.service ?? ''),
     alert: target.alert ?? '',
     duration: '2h',
   });
   const [why, setWhy] = useState('');
-  const [namespace, duration] = [form.namespace.trim(), form.duration.trim()];
-  const body = { namespace, service: form.service.trim() || null, alert: form.alert.trim() || null, duration, why };
+  const [namespace, service] = splitName(form.service.trim(), form.namespace.trim());
+  const duration = form.duration.trim();
+  const body = { namespace, service: service || null, alert: form.alert.trim() || null, duration, why };
   const action = useAction(() => call(api.POST('/v1/alerts/silences', { body })), {
     success: (silence) => printable(`Silenced: ${targetText(silence)}`),
   });
@@ -56,7 +58,7 @@ export function SilenceDialog({ target, onClose }: { target: SilenceTarget; onCl
       <Field label="Namespace" hint="* covers all namespaces, and the alerts of the cluster.">
         {input('namespace')}
       </Field>
-      <Field label="Service" hint="Leave it empty for all services of the namespace.">
+      <Field label="Service" hint="NAME or NAMESPACE/NAME. Leave it empty for all services of the namespace.">
         {input('service')}
       </Field>
       <Field label="Alert" hint="Such as ServiceHighLatency. Leave it empty for all alerts.">

@@ -110,7 +110,7 @@ export function DocumentList() {
         )}
       </Toolbar>
       {isInside ? (
-        <Matches namespace={namespace} text={search} matchCase={!!matchCase} />
+        <Matches namespace={namespace} text={search.trim()} matchCase={!!matchCase} />
       ) : (
         <Loaded query={page}>
           {({ documents, next, total, filtered }) => (

@@ -8,7 +8,7 @@ import { Signed } from '../policies/signature';
 import { Action } from './Action';
 import { DocumentBadges } from './badges';
 import { VersionChanges } from './Changes';
-import { type Document, nameOf, type Scope, useStatus, type Version } from './document';
+import { type Document, nameOf, overtakerOf, type Scope, useStatus, type Version } from './document';
 import { Editor } from './Editor';
 import { History } from './History';
 import { InForceBadge, InUse, Listeners } from './Listeners';
@@ -46,16 +46,19 @@ export function DocumentPage({ scope }: { scope: Scope }) {
       {document?.deleted && <Deleted document={document} deleted={document.deleted} inUse={inUse} />}
       {document?.draft && <Draft document={document} draft={document.draft} />}
       {document && <Tabs label="Document" tabs={TABS} value={tab} reset={['version', 'from']} />}
-      <Loaded query={status}>
-        {(found) => (
-          <>
-            {tab === 'document' && <Editor scope={scope} document={document} refresh={status.refetch} />}
-            {found && tab === 'release' && <Release document={found.document} />}
-            {found && tab === 'listeners' && <Listeners status={found} />}
-            {found && tab === 'history' && <History scope={scope} document={found.document} />}
-          </>
-        )}
-      </Loaded>
+      {tab === 'document' ? (
+        <Editor scope={scope} status={status} />
+      ) : (
+        <Loaded query={status}>
+          {(found) => (
+            <>
+              {found && tab === 'release' && <Release document={found.document} />}
+              {found && tab === 'listeners' && <Listeners status={found} />}
+              {found && tab === 'history' && <History scope={scope} document={found.document} />}
+            </>
+          )}
+        </Loaded>
+      )}
     </Page>
   );
 }
@@ -199,7 +202,8 @@ function Draft({ document, draft }: { document: Document; draft: Version }) {
             variant={isUnapproved ? undefined : 'primary'}
             denied={
               (isUnapproved && 'Another user must approve it first') ||
-              (document.releasing && 'Abort or finish the release first')
+              (document.releasing && 'Abort or finish the release first') ||
+              (overtakerOf(document) && 'Merge the newer version into the draft first')
             }
           >
             The listeners get version {version}.

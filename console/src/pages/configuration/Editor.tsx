@@ -2,49 +2,70 @@
 
 import { useState } from 'react';
 import { useLiveQuery } from '../../api';
+import { POLL_MS } from '../../api/queries';
 import { CodeEditor } from '../../editor';
 import { useUnsaved } from '../../lib/unsaved';
 import { Button, Card, Field, Loaded, Notice, Text } from '../../ui';
 import { Verdict } from '../policies/Verdict';
-import { VersionChanges } from './Changes';
+import { DraftConflict, EditConflict } from './conflicts';
 import {
   type Document,
   FORMATS,
   nameOf,
   newestOf,
+  overtakerOf,
   readDeleted,
   readSource,
   type Scope,
   type Source,
   useDenied,
+  type useStatus,
 } from './document';
-import { type Edit, editOf, type Fields, isChanged, publicationOf, rebase, secretNames, useCheck } from './edit';
+import { type Edit, editOf, type Fields, isChanged, publicationOf, secretNames, useCheck } from './edit';
 import { PublishDialog } from './PublishDialog';
 
 const BOM = '\ufeff';
 
 interface Props {
   scope: Scope;
+  status: ReturnType<typeof useStatus>;
+}
+
+/** The edit is held above the form, which goes away while the user may not read the document. */
+export function Editor({ scope, status }: Props) {
+  const [edit, setEdit] = useState<Edit>();
+  const isDirty = edit !== undefined && isChanged(edit);
+  useUnsaved(isDirty);
+  const document = status.data?.document;
+  const newest = newestOf(document);
+  const deleted = newest ? undefined : document?.deleted;
+  const source = useLiveQuery(
+    // After a purge, the numbers start again.
+    ['config source', scope, newest?.version, newest?.author.at_ms, deleted?.at_ms],
+    (signal) => (deleted ? readDeleted(scope, signal) : readSource(scope, newest?.version ?? 0, signal)),
+    { interval: (failed) => (failed ? POLL_MS : 30_000), keepPrevious: true, enabled: status.data !== undefined },
+  );
+  return (
+    <>
+      {isDirty && [status, source].some(({ error }) => error?.status === 403) && (
+        <Notice>Your changes are kept, and return when you may read the document again.</Notice>
+      )}
+      <Loaded query={status}>
+        {() => (
+          <Loaded query={source}>
+            {(stored) => <Form {...{ scope, document, stored, edit }} refresh={status.refetch} onEdit={setEdit} />}
+          </Loaded>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+interface FormProps {
+  scope: Scope;
   document: Document | undefined;
   /** Resolves when `document` is current. */
   refresh: () => Promise<unknown>;
-}
-
-export function Editor(props: Props) {
-  const [edit, setEdit] = useState<Edit>();
-  useUnsaved(edit !== undefined && isChanged(edit));
-  const newest = newestOf(props.document);
-  const deleted = newest ? undefined : props.document?.deleted;
-  const source = useLiveQuery(
-    // After a purge, the numbers start again.
-    ['config source', props.scope, newest?.version, newest?.author.at_ms, deleted?.at_ms],
-    (signal) => (deleted ? readDeleted(props.scope, signal) : readSource(props.scope, newest?.version ?? 0, signal)),
-    { interval: 30_000, keepPrevious: true },
-  );
-  return <Loaded query={source}>{(stored) => <Form {...props} stored={stored} edit={edit} onEdit={setEdit} />}</Loaded>;
-}
-
-interface FormProps extends Props {
   stored: Source;
   edit: Edit | undefined;
   onEdit: (edit: Edit | undefined) => void;
@@ -58,6 +79,7 @@ function Form({ scope, document, refresh, stored, edit: typed, onEdit }: FormPro
   const change = (fields: Partial<Fields>) => onEdit({ ...shown, ...fields });
   const check = useCheck(scope, edit);
   const isBehind = shown.base.version !== stored.version;
+  const overtaker = stored.version === document?.draft?.version && overtakerOf(document)?.version;
   const obstacle =
     denied ||
     (!edit && 'Change the document first') ||
@@ -67,16 +89,14 @@ function Form({ scope, document, refresh, stored, edit: typed, onEdit }: FormPro
   const mark = shown.content.startsWith(BOM) ? BOM : '';
   return (
     <>
-      {isBehind && !isReviewing && (
-        <Notice tone="warn" title="Somebody changed this document while you were editing">
-          <div className="stack">
-            <p>Your changes are kept below. Merge theirs into them, or discard yours.</p>
-            {stored.version > 0 && <VersionChanges scope={scope} to={stored.version} />}
-            <div>
-              <Button onClick={() => onEdit(rebase(shown, stored))}>Merge into my changes</Button>
-            </div>
-          </div>
-        </Notice>
+      {isBehind && !isReviewing && <EditConflict edit={shown} stored={stored} onEdit={onEdit} />}
+      {!isBehind && overtaker && shown.merged !== overtaker && (
+        <DraftConflict
+          {...{ scope, denied, onEdit }}
+          edit={shown}
+          from={shown.merged ?? document?.draft?.base ?? 0}
+          to={overtaker}
+        />
       )}
       <div className="policies-columns">
         <Card
@@ -118,6 +138,7 @@ function Form({ scope, document, refresh, stored, edit: typed, onEdit }: FormPro
         <PublishDialog
           scope={scope}
           document={document}
+          stored={stored}
           publication={{ ...publicationOf(shown), if_version: shown.base.version }}
           onPublished={async () => {
             await refresh();
@@ -168,7 +189,7 @@ function Settings({ edit, onChange }: { edit: Edit; onChange: OnChange | undefin
   );
 }
 
-/** A password field would drop the line breaks of a pasted key. */
+/** A password field would drop the line breaks of a pasted key. A value of one line never ends in one. */
 function Secrets({ scope, edit, onChange }: { scope: Scope; edit: Edit; onChange: OnChange }) {
   const denied = [useDenied(scope), useDenied(scope, 'secrets')].find(Boolean);
   const names = secretNames(edit.content);
@@ -191,7 +212,10 @@ function Secrets({ scope, edit, onChange }: { scope: Scope; edit: Edit; onChange
             disabled={!!denied}
             placeholder={edit.base.secrets.includes(name) ? 'unchanged' : 'not set'}
             value={values.get(name) ?? ''}
-            onChange={(event) => onChange({ secrets: { ...edit.secrets, [name]: event.target.value } })}
+            onKeyDown={(event) => event.key === 'Enter' && event.preventDefault()}
+            onChange={({ target }) =>
+              onChange({ secrets: { ...edit.secrets, [name]: target.value.replace(/^(.*)\n+$/, '$1') } })
+            }
           />
         </Field>
       ))}

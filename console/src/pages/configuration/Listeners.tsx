@@ -46,7 +46,7 @@ export function InUse({ status: { programs, unreachable } }: { status: Status })
   );
 }
 
-function Uncounted({ members }: { members: string[] }) {
+export function Uncounted({ members }: { members: string[] }) {
   if (members.length === 0) return null;
   return (
     <Notice tone="warn" title="Some listeners are not counted">

@@ -33,7 +33,7 @@ async function find({ namespace, text, matchCase }: Search, after: string | unde
 
 export function Matches(search: Search) {
   const cursor = useCursor();
-  const enabled = search.text.trim() !== '';
+  const enabled = search.text !== '';
   // A search reads every document, which is too much work to poll.
   const result = useLiveQuery(['config search', search, cursor.after], (signal) => find(search, cursor.after, signal), {
     enabled,

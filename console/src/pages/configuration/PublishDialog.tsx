@@ -1,16 +1,18 @@
 // Confirms a publication: its diff, how it reaches the listeners, and a reason.
 
 import { useId, useState } from 'react';
-import { type Schema, useAction, useLiveQuery } from '../../api';
+import { type Schema, useAction, useLiveQuery, useLostResponse, withoutFlags } from '../../api';
 import { links, navigate } from '../../lib/url';
 import { Confirm, capitalized, Loaded, Notice, Segmented, Text } from '../../ui';
 import { Changes } from './Changes';
-import { type Document, nameOf, newestOf, publish, readSource, type Scope } from './document';
+import { type Document, nameOf, newestOf, publish, readSource, type Scope, type Source } from './document';
 import { MODES, usePlan, useSignature } from './fields';
 
 interface Props {
   scope: Scope;
   document: Document | undefined;
+  /** The newest version. */
+  stored: Source;
   publication: Schema<'ConfigPublication'>;
   onPublished: () => Promise<void>;
   onClose: () => void;
@@ -29,7 +31,7 @@ function summary({ version, state, changed }: Schema<'ConfigChange'>): string {
   return `Version ${version} is ${{ draft: 'a draft', releasing: 'being released' }[state] ?? state}`;
 }
 
-export function PublishDialog({ scope, document, publication, onPublished, onClose }: Props) {
+export function PublishDialog({ scope, document, stored, publication, onPublished, onClose }: Props) {
   const [onlyDraft] = useState(draftReason(document));
   const [mode, setMode] = useState<keyof typeof MODES>(onlyDraft ? 'draft' : 'once');
   const [plan, planFields] = usePlan();
@@ -54,6 +56,13 @@ export function PublishDialog({ scope, document, publication, onPublished, onClo
   );
   const isOutdated =
     (newestOf(document)?.version ?? 0) !== publication.if_version && !action.isPending && !action.isSuccess;
+  // A secret cannot be compared.
+  const isStored =
+    isOutdated &&
+    stored.version !== publication.if_version &&
+    Object.keys(publication.secrets ?? {}).length === 0 &&
+    (['content', 'schema', 'format'] as const).every((field) => stored[field] === publication[field]);
+  const isUncertain = useLostResponse(action, isStored, () => void onPublished().then(onClose));
   return (
     <Confirm
       wide
@@ -73,7 +82,7 @@ export function PublishDialog({ scope, document, publication, onPublished, onClo
       </section>
       {review.data?.warnings.map((warning) => (
         <Notice key={warning} tone="warn" title="Check this before you publish">
-          <Text>{capitalized(warning)}</Text>
+          <Text>{capitalized(withoutFlags(warning))}</Text>
         </Notice>
       ))}
       <div className="row">
@@ -87,8 +96,12 @@ export function PublishDialog({ scope, document, publication, onPublished, onClo
       {mode === 'steps' && planFields}
       {signatureFields}
       {isOutdated && (
-        <Notice tone="warn" title="Somebody changed this document meanwhile">
-          Nothing of yours is published or lost. Cancel to see their change.
+        <Notice
+          tone="warn"
+          title={isUncertain ? 'The document has changed meanwhile' : 'Somebody changed this document meanwhile'}
+        >
+          {isUncertain ? 'Your version may have been published.' : 'Nothing of yours is published or lost.'} Cancel to
+          see the change.
         </Notice>
       )}
     </Confirm>

@@ -25,6 +25,12 @@ export function paramsOf<Query extends object>({ namespace, name }: Scope, query
 /** The version that the next draft builds on. */
 export const newestOf = (document: Document | undefined) => document?.draft ?? document?.releasing ?? document?.current;
 
+/** The version that has become current, or is being released, since the draft was written. */
+export function overtakerOf(document: Document | undefined): Version | undefined {
+  const newest = document?.releasing ?? document?.current;
+  return document?.draft && newest && newest.version !== document.draft.base ? newest : undefined;
+}
+
 /** Null if the document does not exist. */
 export function useStatus(scope: Scope) {
   return useLiveQuery(['config status', scope], (signal) =>

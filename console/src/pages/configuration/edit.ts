@@ -17,6 +17,8 @@ export interface Fields {
   inherits: string;
   /** New values by name. An empty one keeps the stored value. */
   secrets: Record<string, string>;
+  /** For a draft: the newer version that the user has merged into it. */
+  merged?: number;
 }
 
 export interface Edit extends Fields {
@@ -33,7 +35,14 @@ export const secretNames = (content: string): string[] => [
   ...new Set(Array.from(content.matchAll(/\$\{secret:([^\s}]+)\}/g), ([, name = '']) => name)),
 ];
 
-export function publicationOf({ content, schema, format, inherits, secrets }: Fields): Schema<'ConfigPublication'> {
+export function publicationOf({
+  content,
+  schema,
+  format,
+  inherits,
+  secrets,
+  merged,
+}: Fields): Schema<'ConfigPublication'> {
   const used = secretNames(content);
   return {
     content,
@@ -41,23 +50,27 @@ export function publicationOf({ content, schema, format, inherits, secrets }: Fi
     format,
     inherits: inherits.split(/[\s,]+/).filter(Boolean),
     secrets: Object.fromEntries(Object.entries(secrets).filter(([name, value]) => value && used.includes(name))),
+    merged_version: merged,
   };
 }
 
 export const isChanged = (edit: Edit): boolean =>
   JSON.stringify(publicationOf(edit)) !== JSON.stringify(publicationOf(editOf(edit.base)));
 
-/** A three-way merge. Lines that both changed are kept twice, between markers as in Git. */
+/** Moves an edit to the version that somebody has stored meanwhile. */
 export function rebase(edit: Edit, stored: Source): Edit {
-  if (stored.version === 0) return { ...edit, base: stored };
-  const [base, theirs] = [editOf(edit.base), editOf(stored)];
-  const label = { a: 'yours', b: `version ${stored.version}` };
+  return { ...(stored.version === 0 ? edit : withChanges(edit, edit.base, stored)), base: stored, merged: undefined };
+}
+
+/** A three-way merge. Lines that both changed are kept twice, between markers as in Git. */
+export function withChanges(edit: Edit, before: Source, after: Source): Edit {
+  const [base, theirs] = [editOf(before), editOf(after)];
+  const label = { a: 'yours', b: `version ${after.version}` };
   const text = (field: 'content' | 'schema') =>
     merge(edit[field].split('\n'), base[field].split('\n'), theirs[field].split('\n'), { label }).result.join('\n');
   const setting = (field: 'format' | 'inherits') => (edit[field] === base[field] ? theirs : edit)[field];
   return {
     ...edit,
-    base: stored,
     content: text('content'),
     schema: text('schema'),
     format: setting('format'),

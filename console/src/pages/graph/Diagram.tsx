@@ -107,7 +107,7 @@ export default function Diagram({ graph, view, linkTo, onToggle }: Props) {
           {[...layout.nodes].map(([node, at]) => (
             <div
               key={node}
-              className={graph.alerts.has(node) ? 'graph-node graph-alerting' : 'graph-node'}
+              className={graph.problems.has(node) ? 'graph-node graph-troubled' : 'graph-node'}
               style={box(at, NODE)}
               aria-current={node === view.center || undefined}
               title={labelOf(node)}
@@ -148,7 +148,7 @@ function ServiceNode({ node, graph, view, linkTo, onToggle }: Props & { node: st
   const [namespace, name] = splitName(node);
   const isExpanded = view.expanded.includes(node);
   const isFull = !isExpanded && view.expanded.length >= MAX_EXPANDED;
-  const alerts = graph.alerts.get(node);
+  const problems = graph.problems.get(node);
   const omitted = graph.omitted[node] ?? 0;
   const remote = graph.remote.get(node);
   return (
@@ -156,7 +156,7 @@ function ServiceNode({ node, graph, view, linkTo, onToggle }: Props & { node: st
       <Link className="graph-name" href={linkTo(node)}>
         <strong>{name}</strong>{' '}
         <span className="muted small">
-          {alerts && <span className="tone-bad">{plural(alerts.length, 'alert')} · </span>}
+          {problems && <span className="tone-bad">{plural(problems.length, 'problem')} · </span>}
           {remote && `${remoteShare(remote)} remote · `}
           {omitted > 0 && `${compact(omitted)} hidden · `}
           {namespace}

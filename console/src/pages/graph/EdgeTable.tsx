@@ -4,7 +4,7 @@ import { overload, refusals, unsuccessful, unsuccessfulRatio } from '../../lib/c
 import { count, duration, rate } from '../../lib/format';
 import { isFailing, isRefused } from '../../lib/health';
 import { remoteText } from '../../lib/regions';
-import { Badge, Link, Table, Text } from '../../ui';
+import { Badge, Link, ProblemTexts, Table, Text } from '../../ui';
 import { Traces } from '../services/Traces';
 import { type Edge, type Graph, isService, labelOf } from './edges';
 
@@ -26,7 +26,7 @@ const rank = (edge: Edge): number =>
   isFailing(edge) || isRefused(edge) ? 3 : Math.sign(edge.calls) + Math.sign(unsuccessfulRatio(edge) ?? 0);
 
 export function EdgeTable({
-  graph: { edges, alerts, remote },
+  graph: { edges, problems, remote },
   linkTo,
 }: {
   graph: Graph;
@@ -50,12 +50,8 @@ export function EdgeTable({
           header: 'Caller → service',
           cell: ({ from, service }) => (
             <>
-              <span className="graph-end">{name(from)}</span> <span className="graph-end">→ {name(service)}</span>{' '}
-              {alerts.get(service)?.map((alert) => (
-                <Badge key={alert} tone="bad">
-                  {alert}
-                </Badge>
-              ))}
+              <span className="graph-end">{name(from)}</span> <span className="graph-end">→ {name(service)}</span>
+              <ProblemTexts problems={problems.get(service) ?? []} />
             </>
           ),
         },

@@ -7,6 +7,7 @@ import { qualifiedName, splitName } from '../../lib/names';
 /** Edges into and out of one service; and in the view of all services. */
 const PER_SIDE = 10;
 const OVERALL = 30;
+const PROBLEMS = 1000;
 export const MAX_EXPANDED = 8;
 
 export interface Edge extends Schema<'TrafficRow'> {
@@ -29,8 +30,7 @@ export interface Graph {
   edges: Edge[];
   /** The services whose edges are loaded, with the number of those that are left out. */
   omitted: Record<string, number>;
-  /** The names of each service's firing alerts. */
-  alerts: Map<string, string[]>;
+  problems: Map<string, Schema<'ServiceProblem'>[]>;
   /** Each service's calls to other regions, of all its callers together. */
   remote: Map<string, Schema<'TrafficRemoteCalls'>[]>;
   partial: string[];
@@ -57,8 +57,8 @@ async function load({ center, namespace, expanded, search, period }: View, signa
     if (error instanceof ApiError && [400, 403].includes(error.status)) return undefined;
     throw error;
   };
-  const [firing, first, ...others] = await Promise.all([
-    call(api.GET('/v1/alerts', { signal })).catch(skip),
+  const [found, first, ...others] = await Promise.all([
+    call(api.GET('/v1/problems', { params: { query: { namespace: '*', limit: PROBLEMS } }, signal })),
     around(center, search),
     ...expanded.map((node) => around(node).catch(skip)),
   ]);
@@ -82,13 +82,13 @@ async function load({ center, namespace, expanded, search, period }: View, signa
     const page = others[index];
     if (page && isReached) add(node, page);
   });
-  const alerts: Graph['alerts'] = new Map();
-  for (const { namespace, service, name } of firing?.alerts ?? []) {
-    const node = namespace && service && qualifiedName(namespace, service);
-    if (node) alerts.set(node, [...(alerts.get(node) ?? []), name]);
+  const problems: Graph['problems'] = new Map();
+  for (const problem of found.problems) {
+    const node = qualifiedName(problem.namespace ?? '', problem.name);
+    problems.set(node, [...(problems.get(node) ?? []), problem]);
   }
   const sorted = [...edges.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-  return { edges: sorted, omitted, alerts, remote, partial: first.partial, filtered: first.filtered };
+  return { edges: sorted, omitted, problems, remote, partial: first.partial, filtered: first.filtered };
 }
 
 export function useGraph(view: View) {

@@ -2,7 +2,7 @@
 
 import { merge } from 'node-diff3';
 import { useMemo, useState } from 'react';
-import { type Schema, useAction, useCan } from '../../api';
+import { type Schema, useAction, useCan, useLostResponse } from '../../api';
 import { type AnyBytes, toBytes } from '../../lib/anyBytes';
 import { mayLeave, useUnsaved } from '../../lib/unsaved';
 import { Button, Card, ErrorNotice, Notice, toast } from '../../ui';
@@ -50,6 +50,12 @@ export function EditKey({ name, original, latest, onClose }: Props) {
   const can = useCan();
   const lost = (['read', 'write'] as const).filter((right) => !can.key(right, toBytes(name)));
   useUnsaved(isChanged);
+  const isStored = hasConflict && !!latest && save.variables !== undefined && isSame(latest.value, save.variables);
+  const isUncertain = useLostResponse(save, isStored, () => {
+    // The user may have typed more since.
+    if (value !== null && latest && isSame(value, latest.value)) onClose();
+    else setBase(latest ?? null);
+  });
 
   function keepMine() {
     setBase(latest ?? null);
@@ -79,9 +85,12 @@ export function EditKey({ name, original, latest, onClose }: Props) {
           <Notice tone="warn">You may no longer {lost.join(' or ')} this key, so you cannot save it.</Notice>
         )}
         {!hasConflict && <ErrorNotice error={save.error} />}
-        {hasConflict && (
+        {hasConflict && !(isUncertain && isStored) && (
           <Notice tone="bad" title={`Somebody ${latest ? 'changed' : 'deleted'} this key while you were editing it`}>
-            Your edit is not saved. {latest && 'Compare both below, choose how to go on, and save.'}
+            {isUncertain
+              ? "Your save may have been applied before that; the key's history shows it. "
+              : 'Your edit is not saved. '}
+            {latest && 'Compare both below, choose how to go on, and save.'}
           </Notice>
         )}
         <div className="row">

@@ -6,13 +6,16 @@ import { type AnyBytes, asParams, identity, spelled } from '../../lib/anyBytes';
 import { bytes, plural } from '../../lib/format';
 import { href, hrefWith, useCursor, useParam, useParams } from '../../lib/url';
 import { Button, Card, Empty, Icon, Link, Loaded, Page, Pager, SearchField, Segmented, Table, Toolbar } from '../../ui';
+import { DeletedKeys } from './DeletedKeys';
 import { DeletePrefix } from './deletions';
 import { StaleCopy } from './notes';
 import { folderOf, keyHref, Name, trail, within } from './paths';
+import { NoMatch } from './prefixes';
 
 const LAYOUTS = [
   { value: 'folders', label: 'Folders' },
   { value: 'flat', label: 'All keys' },
+  { value: 'deleted', label: 'Deleted' },
 ];
 
 export function Folder({ prefix }: { prefix: AnyBytes }) {
@@ -21,9 +24,10 @@ export function Folder({ prefix }: { prefix: AnyBytes }) {
   const [layout, setLayout] = useParam('layout', 'folders');
   const [deleting, setDeleting] = useState<{ prefix: AnyBytes; page: Schema<'KeyPage'> }>();
   const cursor = useCursor();
+  const showsDeleted = layout === 'deleted';
   const query = { ...asParams('prefix', prefix), delimiter: layout === 'flat' ? '' : '/', after: cursor.after };
-  const listing = useLive('/v1/keys', { query }, { enabled: can.anyKey('read') });
-  const current = listing.isPlaceholderData ? undefined : listing.data;
+  const listing = useLive('/v1/keys', { query }, { enabled: can.anyKey('read') && !showsDeleted });
+  const current = listing.isPlaceholderData || showsDeleted ? undefined : listing.data;
   const folder = folderOf(prefix);
   const { crumbs, last } = trail(folder);
   const newKey = (
@@ -53,7 +57,7 @@ export function Folder({ prefix }: { prefix: AnyBytes }) {
       title={folder ? <Name value={last} /> : 'Keys'}
       documentTitle={folder ? spelled(folder) : 'Keys'}
       crumbs={folder ? crumbs : undefined}
-      description={listing.data && summary(listing.data, prefix)}
+      description={!showsDeleted && listing.data && summary(listing.data, prefix)}
       actions={
         <>
           {prefix && current && current.total > 0 && (
@@ -79,16 +83,20 @@ export function Folder({ prefix }: { prefix: AnyBytes }) {
         <Segmented label="Layout" options={LAYOUTS} value={layout} onChange={setLayout} />
       </Toolbar>
       <StaleCopy of={listing.data} />
-      <Loaded query={listing}>
-        {(page) => (
-          <Card flush>
-            <div className="keys-listing">
-              <Entries page={page} folder={folder} prefix={prefix} />
-            </div>
-            <Pager cursor={cursor} next={page.next} shown={page.entries.length} />
-          </Card>
-        )}
-      </Loaded>
+      {showsDeleted ? (
+        <DeletedKeys prefix={prefix} />
+      ) : (
+        <Loaded query={listing}>
+          {(page) => (
+            <Card flush>
+              <div className="keys-listing">
+                <Entries page={page} folder={folder} prefix={prefix} />
+              </div>
+              <Pager cursor={cursor} next={page.next} shown={page.entries.length} />
+            </Card>
+          )}
+        </Loaded>
+      )}
       {deleting && <DeletePrefix {...deleting} onClose={() => setDeleting(undefined)} />}
     </Page>
   );
@@ -108,18 +116,14 @@ function Entries({ page, folder, prefix }: { page: Schema<'KeyPage'>; folder: An
       rows={page.entries}
       rowKey={(entry) => entry.kind + spelled(entry.name)}
       empty={
-        prefix ? (
-          <Empty
-            icon="search"
-            title={page.total > 0 ? 'No more keys' : 'No key has this prefix'}
-            action={
-              identity(folder) !== identity(prefix) && (
-                <Link href={`${keyHref(prefix)}&tab=history`}>Look for a deleted key with this name</Link>
-              )
-            }
-          >
-            A prefix is the exact start of a key, including any leading slash.
-          </Empty>
+        page.total > 0 ? (
+          <Empty title="No more keys" />
+        ) : prefix ? (
+          <NoMatch
+            prefix={prefix}
+            noun="key"
+            action={<Link href={hrefWith({ layout: 'deleted' })}>Look for deleted keys</Link>}
+          />
         ) : (
           <Empty icon="keys" title="No keys yet" command="quorate put /config/color blue">
             Create one here, with any etcd client, or on the command line.

@@ -1,12 +1,12 @@
 // The form for a new key. It never overwrites one that exists.
 
 import { type FormEvent, useState } from 'react';
-import { useAction, useCan } from '../../api';
-import { type AnyBytes, fromBytes, identity, spelled, toBytes } from '../../lib/anyBytes';
+import { useAction, useCan, useLive, useLostResponse } from '../../api';
+import { type AnyBytes, asParams, fromBytes, identity, spelled, toBytes } from '../../lib/anyBytes';
 import { useUnsaved } from '../../lib/unsaved';
 import { navigate } from '../../lib/url';
 import { Button, Card, ErrorNotice, Field, Link, Notice, Page } from '../../ui';
-import { draftOf, draftValue } from './formats';
+import { draftOf, draftValue, isSame } from './formats';
 import { Reason } from './notes';
 import { folderHref, keyHref, Name, trail } from './paths';
 import { putKey } from './requests';
@@ -27,6 +27,11 @@ export function NewKey({ prefix }: { prefix: AnyBytes }) {
     onSuccess: (_, input) => navigate(keyHref(input.name), { replace: true }),
   });
   useUnsaved(draft.text !== '');
+  const sent = create.isError ? create.variables : undefined;
+  const stored = useLive('/v1/key', { query: asParams('key', sent?.name ?? '') }, { enabled: !!sent }).data;
+  // After further typing, the form stays open.
+  const isStored = !!stored && value !== null && isSame(stored.key, name) && isSame(stored.value, value);
+  useLostResponse(create, isStored, () => navigate(keyHref(name), { replace: true }));
 
   function submit(event: FormEvent) {
     event.preventDefault();

@@ -13,12 +13,14 @@ import {
   Notice,
   Page,
   Pager,
+  ProblemTexts,
   SearchField,
   Table,
   Toolbar,
 } from '../../ui';
 import { StaleCopy } from './notes';
-import { Name } from './paths';
+import { folderOf, Name } from './paths';
+import { NoMatch } from './prefixes';
 
 interface Pages {
   '/v1/queues': Schema<'QueuePage'>;
@@ -41,23 +43,26 @@ interface Props<Route extends keyof Pages, Row> {
   empty: { title: ReactNode; command: string };
 }
 
-export function RecipeList<Route extends keyof Pages, Row extends { name: string }>(props: Props<Route, Row>) {
+export function RecipeList<Route extends keyof Pages, Row extends Pick<Schema<'Job'>, 'name' | 'problems'>>(
+  props: Props<Route, Row>,
+) {
   const { id, title, description, noun, route, rows, columns } = props;
   const [prefix, setPrefix] = useParam('prefix');
   const cursor = useCursor();
   const query = useLive<keyof Pages>(route, { query: { prefix, limit: 50, after: cursor.after } });
   const nameColumn: Column<Row> = {
     header: 'Name',
-    cell: ({ name }) => (
-      <Link href={href(`/${id}`, { name })}>
-        <Name mono value={name} />
-      </Link>
+    cell: ({ name, problems }) => (
+      <>
+        <Link href={href(`/${id}`, { name })}>
+          <Name mono value={name} />
+        </Link>
+        <ProblemTexts problems={problems} />
+      </>
     ),
   };
   const empty = prefix ? (
-    <Empty icon="search" title={`No ${noun} has this prefix`}>
-      A prefix is the exact start of a name, including any leading slash.
-    </Empty>
+    <NoMatch prefix={prefix} noun={noun} keys={folderOf(prefix)} />
   ) : (
     <Empty icon={id} {...props.empty}>
       The {noun}s of the SDKs and the command line appear here, if you may read their keys.

@@ -7,6 +7,7 @@ import { useCursor, useParam } from '../../lib/url';
 import { Badge, Card, type Column, Empty, Link, Loaded, Page, Pager, SearchField, Table, Toolbar } from '../../ui';
 import { StaleCopy, TimeLeft } from '../keys/notes';
 import { lockHref } from '../keys/paths';
+import { NoMatch } from '../keys/prefixes';
 import { Holder, held, holderOf, LockName, Process, TimeHeld } from './cells';
 
 const PAGE = 50;
@@ -49,9 +50,7 @@ export function LockList() {
   const cursor = useCursor();
   const locks = useLive('/v1/locks', { query: { prefix, limit: PAGE, after: cursor.after } }, { enabled: mayRead });
   const empty = prefix ? (
-    <Empty icon="search" title="No lock or election has this prefix">
-      A prefix is the exact start of a name, including any leading slash.
-    </Empty>
+    <NoMatch prefix={prefix} noun="lock or election" />
   ) : (
     <Empty
       icon="locks"

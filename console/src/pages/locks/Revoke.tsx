@@ -15,11 +15,19 @@ interface Props {
   onClose: () => void;
 }
 
-function effect(lock: Schema<'Lock'>, { is_holder, token }: Schema<'LockContender'>): string {
-  if (!is_holder) return `The waiter with token ${token} leaves the queue.`;
-  const next = lock.contenders.find((one) => !one.is_holder);
-  const successor = next ? `The waiter with token ${next.token} is next.` : 'Nobody waits for it.';
-  return `The holder with token ${token} loses the lock. ${successor}`;
+function effect(lock: Schema<'Lock'>, holder: Schema<'LockContender'>): string {
+  if (!holder.is_holder) return `The waiter with token ${holder.token} leaves the queue.`;
+  return `The holder with token ${holder.token} loses the lock. ${successor(lock, holder)}`;
+}
+
+function successor(lock: Schema<'Lock'>, { mode }: Schema<'LockContender'>): string {
+  if (lock.contender_count === lock.holder_count) return 'Nobody waits for it.';
+  const next = lock.contenders.find(({ is_holder }) => !is_holder);
+  const waiter = next ? `waiter with token ${next.token}` : 'first waiter';
+  const others = lock.holder_count - 1;
+  // A permit goes to the next waiter that wants one. Any other waiter needs the lock for itself.
+  if (others === 0 || (mode === 'permit' && (next?.mode ?? mode) === mode)) return `The ${waiter} is next.`;
+  return `The ${waiter} stays blocked by ${plural(others, 'other holder')}.`;
 }
 
 export function Revoke({ lock, contender, onClose }: Props) {

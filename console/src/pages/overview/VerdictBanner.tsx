@@ -57,8 +57,8 @@ export function Figures({ sources }: { sources: Sources }) {
       {sources.seesServices && (
         <>
           <Stat
-            label="Services fully up"
-            value={totals ? `${count(totals.services - totals.impaired)} of ${count(totals.services)}` : '–'}
+            label="Healthy services"
+            value={totals ? `${count(totals.healthy + totals.remote)} of ${count(totals.services)}` : '–'}
             hint={
               alerting > 0
                 ? `${plural(alerting, 'service')} with alerts`

@@ -1,14 +1,14 @@
-// The overview's lists of alerts, services and rollouts.
+// The overview's lists of problems, alerts, services and rollouts.
 
 import type { ReactNode } from 'react';
 import type { Schema } from '../../api';
 import { unsuccessful } from '../../lib/calls';
 import { count, duration, percent, rate } from '../../lib/format';
-import { FAILING_RATIO, isFailing } from '../../lib/health';
-import { href, links } from '../../lib/url';
-import { Badge, Card, Link, Loaded, ServiceName, Table, Time } from '../../ui';
+import { isFailing } from '../../lib/health';
+import { links } from '../../lib/url';
+import { Badge, Card, Link, Loaded, ProblemTexts, ServiceName, Table, Text, Time } from '../../ui';
 import { AlertSummary } from '../alerts/AlertSummary';
-import { HealthBadge, ProblemTexts } from '../services/badges';
+import { pageOf, subjectOf } from './problems';
 import { ROWS, type Sources } from './sources';
 
 const nameOf = (service: { namespace: string; name: string }) => `${service.namespace} ${service.name}`;
@@ -44,43 +44,35 @@ export function Alerts({ query }: { query: Sources['alerts'] }) {
   );
 }
 
-export function UnhealthyServices({ query }: { query: Sources['services'] }) {
-  const all = <All total={query.data?.matching} href={href('/services', { health: 'impaired' })} />;
+export function Problems({ query }: { query: Sources['problems'] }) {
+  const { problems = [], total = 0, incomplete } = query.data ?? {};
+  if (total === 0) return null;
+  const notes = [
+    total > problems.length && `The first ${problems.length} of ${count(total)}.`,
+    incomplete && 'There are too many keys to search them all for jobs.',
+  ];
   return (
-    <Card title="Unhealthy services" actions={all} flush>
-      <Loaded query={query}>
-        {({ services, totals }) => (
-          <Table
-            label="Unhealthy services"
-            rows={services}
-            rowKey={nameOf}
-            empty={<None>{totals.services > 0 ? 'No service has an instance down.' : 'No service is known.'}</None>}
-            columns={[
-              {
-                header: 'Service',
-                cell: (one) => (
-                  <>
-                    <ServiceLink service={one} />
-                    <ProblemTexts problems={one.problems} />
-                  </>
-                ),
-              },
-              { header: 'Health', cell: (one) => <HealthBadge health={one.health} problems={one.problems} /> },
-              {
-                header: 'Callable',
-                cell: (one) => `${count(one.callable)} of ${count(one.instances)}`,
-                align: 'right',
-              },
-            ]}
-          />
-        )}
-      </Loaded>
+    <Card title="Problems" description={notes.filter(Boolean).join(' ')} flush>
+      <Table
+        label="Problems"
+        rows={problems}
+        rowKey={(problem) => `${subjectOf(problem)} ${problem.code}`}
+        columns={[
+          {
+            header: 'Service or job',
+            cell: (problem) => (
+              <>
+                <Link href={pageOf(problem)}>
+                  <Text>{subjectOf(problem)}</Text>
+                </Link>
+                <ProblemTexts problems={[problem]} />
+              </>
+            ),
+          },
+        ]}
+      />
     </Card>
   );
-}
-
-function ServiceLink({ service: { namespace, name } }: { service: { namespace: string; name: string } }) {
-  return <ServiceName namespace={namespace} name={name} href={links.service(namespace, name)} />;
 }
 
 export function Rollouts({ query }: { query: Sources['rollouts'] }) {
@@ -123,15 +115,20 @@ function Unsuccessful({ service }: { service: Schema<'TopService'> }) {
   return isFailing(service) ? <Badge tone="bad">{text}</Badge> : text;
 }
 
-function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] }) {
+function Calls({ rows }: { rows: Schema<'TopService'>[] }) {
   return (
     <Table
-      label={label}
+      label="Busiest services"
       rows={rows}
       rowKey={nameOf}
       empty={<None>No calls were reported recently. The SDKs report the calls that they balance.</None>}
       columns={[
-        { header: 'Service', cell: (one) => <ServiceLink service={one} /> },
+        {
+          header: 'Service',
+          cell: ({ namespace, name }) => (
+            <ServiceName namespace={namespace} name={name} href={links.service(namespace, name)} />
+          ),
+        },
         { header: 'Rate', cell: (one) => (one.rate > 0 ? rate(one.rate) : '–'), align: 'right' },
         { header: 'Unsuccessful', cell: (one) => <Unsuccessful service={one} />, align: 'right' },
         rows.some((one) => one.shares.refused) && {
@@ -150,40 +147,10 @@ function Calls({ label, rows }: { label: string; rows: Schema<'TopService'>[] })
   );
 }
 
-export function FailingServices({ query }: { query: Sources['traffic'] }) {
-  const total = query.data?.failing_total ?? 0;
-  if (total === 0) return null;
-  const description = `At least ${percent(FAILING_RATIO)} of their calls fail.${total > ROWS ? ` These are the worst of ${count(total)}.` : ''}`;
-  return (
-    <Card title="Failing services" description={description} flush>
-      <Loaded query={query}>{({ failing }) => <Calls label="Failing services" rows={failing} />}</Loaded>
-    </Card>
-  );
-}
-
-export function UnsuccessfulServices({ query }: { query: Sources['traffic'] }) {
-  if (!query.data?.unsuccessful) return null;
-  return (
-    <Card title="Unsuccessful services" description="Hardly any of their calls succeeds." flush>
-      <Loaded query={query}>{(top) => <Calls label="Unsuccessful services" rows={top.unsuccessful ?? []} />}</Loaded>
-    </Card>
-  );
-}
-
-export function RefusingServices({ query }: { query: Sources['traffic'] }) {
-  if (!query.data?.refusing.length) return null;
-  const description = `Their caller lists or limits refuse at least ${percent(FAILING_RATIO)} of their calls.`;
-  return (
-    <Card title="Refusing services" description={description} flush>
-      <Loaded query={query}>{({ refusing }) => <Calls label="Refusing services" rows={refusing} />}</Loaded>
-    </Card>
-  );
-}
-
 export function BusiestServices({ query }: { query: Sources['traffic'] }) {
   return (
     <Card title="Busiest services" flush>
-      <Loaded query={query}>{({ busiest }) => <Calls label="Busiest services" rows={busiest} />}</Loaded>
+      <Loaded query={query}>{({ busiest }) => <Calls rows={busiest} />}</Loaded>
     </Card>
   );
 }

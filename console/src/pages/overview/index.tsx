@@ -2,15 +2,7 @@
 
 import { Page } from '../../ui';
 import { Findings } from '../cluster/Findings';
-import {
-  Alerts,
-  BusiestServices,
-  FailingServices,
-  RefusingServices,
-  Rollouts,
-  UnhealthyServices,
-  UnsuccessfulServices,
-} from './cards';
+import { Alerts, BusiestServices, Problems, Rollouts } from './cards';
 import { NoRights, NoServices } from './NextSteps';
 import { type Sources, useSources } from './sources';
 import { Figures, VerdictBanner } from './VerdictBanner';
@@ -26,6 +18,7 @@ export default function Overview() {
       <VerdictBanner sources={sources} />
       <Figures sources={sources} />
       {hasErrors && findings}
+      <Problems query={sources.problems} />
       {sources.seesServices ? <Services sources={sources} /> : <NoRights />}
       {!hasErrors && findings}
     </Page>
@@ -37,11 +30,7 @@ function Services({ sources: { alerts, services, rollouts, traffic, slots } }: {
   if (services.data?.totals.services === 0 && !mayHaveSome) return <NoServices filtered={services.data.filtered} />;
   return (
     <div className="overview-cards">
-      <FailingServices query={traffic} />
-      <UnsuccessfulServices query={traffic} />
       <Alerts query={alerts} />
-      <UnhealthyServices query={services} />
-      <RefusingServices query={traffic} />
       <Rollouts query={rollouts} />
       <BusiestServices query={traffic} />
     </div>

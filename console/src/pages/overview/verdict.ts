@@ -1,7 +1,8 @@
 // Reduces everything that the overview polls to one verdict. Pure.
 
-import { percent, plural } from '../../lib/format';
+import { plural } from '../../lib/format';
 import type { Tone } from '../../ui';
+import { subjectOf } from './problems';
 import type { Sources } from './sources';
 
 export interface Verdict {
@@ -15,60 +16,37 @@ export interface Verdict {
 
 type Problem = [tone: 'bad' | 'warn', text: string];
 
-/** The error ratio from which a service counts as out of order. */
-const OUTAGE = 0.5;
-
 const are = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'is' : 'are'}`;
-const have = (number: number, noun: string) => `${plural(number, noun)} ${number === 1 ? 'has' : 'have'}`;
 
 /** A query that is no longer polled still has its last data. */
-function polled({ seesServices, ...all }: Sources): Pick<typeof all, 'cluster'> & Partial<typeof all> {
-  return seesServices ? all : { cluster: all.cluster };
+function polled({ seesServices, ...all }: Sources): Pick<typeof all, 'cluster' | 'problems'> & Partial<typeof all> {
+  return seesServices ? all : { cluster: all.cluster, problems: all.problems };
 }
 
 /** The most serious first. */
-function problems(sources: Sources): Problem[] {
-  const { cluster, alerts, services, traffic } = polled(sources);
+function ranked(sources: Sources): Problem[] {
+  const { cluster, alerts, problems } = polled(sources);
   const errors = cluster.data?.findings.filter((finding) => finding.severity === 'error') ?? [];
   const lost = errors.filter((finding) => finding.code === 'no_quorum').length;
   const down = errors.filter((finding) => finding.code === 'member_down').length;
-  const totals = services?.data?.totals;
   const firing = alerts?.data?.alerts ?? [];
   const silenced = firing.filter((alert) => alert.silence).length;
-  const worst = traffic?.data?.failing[0];
-  const isOutage = worst !== undefined && worst.error_ratio >= OUTAGE;
-  const calls = worst?.refusal_ratio ? 'the calls that it admits' : 'its calls';
-  const failing = worst ? `${worst.namespace}/${worst.name} fails ${percent(worst.error_ratio)} of ${calls}` : '';
-  const refusing = traffic?.data?.refusing.find((one) => one.refusal_ratio >= OUTAGE);
-  const refuses = refusing
-    ? `${refusing.namespace}/${refusing.name} refuses ${percent(refusing.refusal_ratio)} of its calls`
-    : '';
-  const unsuccessful = traffic?.data?.unsuccessful?.[0];
-  const lowest = unsuccessful ?? traffic?.data?.declining?.[0];
-  const few = lowest?.success_ratio ? `Only ${percent(lowest.success_ratio)}` : 'None';
-  const fewSucceed = lowest ? `${few} of the calls to ${lowest.namespace}/${lowest.name} succeed` : '';
+  const worst = problems.data?.problems[0];
+  const named = () => (worst ? `${subjectOf(worst)}: ${worst.text}` : '');
   const counted: [Problem[0], number | undefined, (number: number) => string][] = [
     ['bad', lost, () => 'The cluster has no quorum'],
     ['bad', errors.length - lost - down, (n) => `The cluster has ${plural(n, 'error')}`],
-    ['bad', Number(isOutage), () => failing],
-    ['bad', Number(!!unsuccessful), () => fewSucceed],
-    ['bad', totals?.unreachable, (n) => `${have(n, 'service')} calls that find no instance`],
-    ['bad', totals?.down, (n) => `${are(n, 'service')} down`],
-    ['bad', totals?.empty, (n) => `${have(n, 'service')} no instances`],
+    ['bad', Number(worst?.outage ?? false), named],
     ['bad', down, (n) => `${are(n, 'member')} down`],
     ['bad', firing.length - silenced, (n) => `${are(n, 'alert')} firing`],
-    ['warn', worst && Number(!isOutage), () => failing],
-    ['warn', worst && (traffic?.data?.failing_total ?? 1) - 1, (n) => `${are(n, 'other service')} failing calls`],
-    ['warn', lowest && Number(!unsuccessful), () => fewSucceed],
-    ['warn', Number(!!refuses), () => refuses],
+    ['warn', Number(worst?.outage === false), named],
     [
       'warn',
       cluster.data?.findings.filter(({ code }) => code === 'link_down').length,
       (n) => `${plural(n, 'link')} from ${n === 1 ? 'another region is' : 'other regions are'} down`,
     ],
-    ['warn', totals?.lost, (n) => `Recently lost ${plural(n, 'instance')}`],
     ['warn', silenced, (n) => `${are(n, 'silenced alert')} firing`],
-    ['warn', totals?.degraded, (n) => `${are(n, 'service')} degraded`],
+    ['warn', worst && (problems.data?.total ?? 1) - 1, (n) => plural(n, 'more problem')],
   ];
   return counted.flatMap(([tone, number, text]): Problem[] => (number ? [[tone, text(number)]] : []));
 }
@@ -83,7 +61,7 @@ function failures(sources: Sources): string[] {
 }
 
 function unchecked(sources: Sources): string[] {
-  const gaps = failures(sources);
+  const gaps = [...failures(sources), ...(sources.problems.data?.unchecked ?? [])];
   const cluster = sources.cluster.data;
   gaps.push(...(cluster?.findings ?? []).filter((one) => one.code === 'not_checked').map((one) => one.problem));
   if (sources.seesServices && cluster && !cluster.quorum) {
@@ -97,7 +75,7 @@ function unchecked(sources: Sources): string[] {
 }
 
 export function verdict(sources: Sources, isOffline: boolean): Verdict {
-  const [worst, ...others] = problems(sources);
+  const [worst, ...others] = ranked(sources);
   const warnings = sources.cluster.data?.findings.filter((finding) => finding.severity === 'warning').length;
   const details = others.map(([, text]) => text);
   if (warnings) details.push(`${plural(warnings, 'warning')} about the cluster`);

@@ -5,8 +5,6 @@ import { count } from '../../lib/format';
 import { Badge, type Column } from '../../ui';
 import { RecipeList } from '../keys/RecipeList';
 
-const trouble = (value: number) => (value > 0 ? <Badge tone="warn">{count(value)}</Badge> : 0);
-
 const COLUMNS: Column<Schema<'PartitionGroup'>>[] = [
   {
     header: 'Partitions',
@@ -14,13 +12,9 @@ const COLUMNS: Column<Schema<'PartitionGroup'>>[] = [
     wide: true,
     cell: ({ partitions, truncated }) => (truncated ? <Badge tone="warn">too many keys</Badge> : count(partitions)),
   },
-  {
-    header: 'Workers',
-    align: 'right',
-    cell: ({ workers }) => (workers > 0 ? count(workers) : <Badge tone="warn">none</Badge>),
-  },
-  { header: 'Unowned', align: 'right', cell: ({ unowned }) => trouble(unowned) },
-  { header: 'Slow handovers', align: 'right', cell: ({ slow_handovers }) => trouble(slow_handovers) },
+  { header: 'Workers', align: 'right', cell: ({ workers }) => count(workers) },
+  { header: 'Unowned', align: 'right', cell: ({ unowned }) => count(unowned) },
+  { header: 'Slow handovers', align: 'right', wide: true, cell: ({ slow_handovers }) => count(slow_handovers) },
   { header: 'Paused', align: 'right', wide: true, cell: ({ paused }) => count(paused) },
 ];
 

@@ -14,6 +14,7 @@ import {
   Notice,
   Page,
   Pager,
+  ProblemNotices,
   SearchField,
   Select,
   Stat,
@@ -74,7 +75,19 @@ const workerColumns = (name: string): Column<Schema<'PartitionWorker'>>[] => [
 
 const partitionColumns = (name: string): Column<Schema<'Partition'>>[] => [
   { header: 'Partition', cell: (partition) => <Name mono value={partition.name} /> },
-  { header: 'State', cell: (partition) => <State of={partition} /> },
+  {
+    header: 'State',
+    cell: (partition) => (
+      <>
+        <State of={partition} />
+        {partition.error !== null && (
+          <div className="small tone-bad">
+            <Text>{`Failed on ${partition.assigned}: ${partition.error}`}</Text>
+          </div>
+        )}
+      </>
+    ),
+  },
   { header: 'Owner', cell: ({ owner }) => <WorkerLink name={name} worker={owner} /> },
   {
     header: 'Next owner',
@@ -153,6 +166,7 @@ function Summary({ group }: { group: Schema<'PartitionGroup'> }) {
       {group.truncated && (
         <Notice tone="warn">The group has more keys than its workers can have written. Only the first are read.</Notice>
       )}
+      <ProblemNotices problems={group.problems} />
       <Stats>
         <Stat label="Workers" value={count(group.workers)} tone={group.workers > 0 ? undefined : 'warn'} />
         {filter('Partitions', group.partitions, '')}

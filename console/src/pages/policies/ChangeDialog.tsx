@@ -1,10 +1,11 @@
 // Confirms a change of a policy: its diff, its dry run and a reason. It applies only to the revision that was reviewed.
 
 import { useId, useState } from 'react';
-import { type Schema, useAction, useLive, useLiveQuery } from '../../api';
+import { type Schema, useAction, useLive, useLiveQuery, useLostResponse } from '../../api';
 import { DiffView } from '../../editor';
 import { plural } from '../../lib/format';
 import { Confirm, Loaded, Notice } from '../../ui';
+import { Callers } from './Callers';
 import { Effects } from './Effects';
 import { type Change, isDefaults, nameOf, paramsOf, type Scope, type Stored } from './policy';
 import { ReasonField } from './signature';
@@ -48,6 +49,10 @@ export function ChangeDialog(props: Props) {
     { success: summary },
   );
   const isOutdated = stored.revision !== reviewed.revision && !action.isPending && !action.isSuccess;
+  const isUncertain = useLostResponse(action, isOutdated && stored.text === reviewed.after, () => {
+    void onApplied?.();
+    onClose();
+  });
   return (
     <Confirm
       wide
@@ -66,6 +71,7 @@ export function ChangeDialog(props: Props) {
           {isDefaults(scope) && " of the namespace's services"} at once.
         </p>
       )}
+      {!after && <Callers scope={scope} unreachable={status?.unreachable ?? []} />}
       <section className="policies-review stack" aria-label="Effect of the change">
         <Loaded query={dryRun}>{(outcome) => <Effects outcome={outcome} />}</Loaded>
         <DiffView label="Changes to confirm" before={reviewed.text} after={reviewed.after} />
@@ -73,7 +79,8 @@ export function ChangeDialog(props: Props) {
       <ReasonField value={why} onChange={setWhy} />
       {isOutdated && (
         <Notice tone="warn" title="Somebody changed this policy meanwhile">
-          Nothing of yours is applied or lost. Cancel to see their change.
+          {isUncertain ? 'Yours may have been applied before that.' : 'Nothing of yours is applied or lost.'} Cancel to
+          see their change.
         </Notice>
       )}
     </Confirm>

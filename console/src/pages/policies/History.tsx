@@ -6,7 +6,17 @@ import { DiffView } from '../../editor';
 import { hrefWith, links, useParam } from '../../lib/url';
 import { Badge, Button, Card, Empty, ErrorNotice, Link, Loaded, Table, Text, Time } from '../../ui';
 import { ChangeDialog } from './ChangeDialog';
-import { nameOf, orNull, paramsOf, rollingBack, type Scope, type Stored, useDenied, useRollout } from './policy';
+import {
+  deleting,
+  nameOf,
+  orNull,
+  paramsOf,
+  rollingBack,
+  type Scope,
+  type Stored,
+  useDenied,
+  useRollout,
+} from './policy';
 import { authorOf } from './signature';
 
 type Revision = Schema<'PolicyRevision'>;
@@ -100,18 +110,19 @@ function Revisions({ scope, stored, revisions }: Props & { revisions: Revision[]
         scope={scope}
         revision={selected}
         previous={revisions[revisions.indexOf(selected) + 1]}
-        onRollBack={selected === revisions[0] ? undefined : setTarget}
+        isNewest={selected === revisions[0]}
+        onRollBack={setTarget}
       />
       {target && (
         <ChangeDialog
-          title={`Roll ${nameOf(scope)} back to revision ${target.revision}`}
+          title={`Roll ${nameOf(scope)} back to ${target.revision > 0 ? `revision ${target.revision}` : 'no policy'}`}
           confirm="Roll back"
           confirmEmpty="Roll back and let calls fail"
           danger
           scope={scope}
           stored={stored}
           after={target.text}
-          change={rollingBack(scope, target.revision)}
+          change={target.revision > 0 ? rollingBack(scope, target.revision) : deleting(scope)}
           onClose={() => setTarget(undefined)}
         />
       )}
@@ -134,22 +145,26 @@ interface DetailsProps {
   scope: Scope;
   revision: Revision;
   previous: Revision | undefined;
-  onRollBack: ((target: Stored) => void) | undefined;
+  isNewest: boolean;
+  /** The revision 0 stands for the time before the first. */
+  onRollBack: (target: Stored) => void;
 }
 
-function Details({ scope, revision, previous, onRollBack }: DetailsProps) {
+function Details({ scope, revision, previous, isNewest, onRollBack }: DetailsProps) {
   const denied = useDenied(scope);
   const [before, { text, error }] = [useText(scope, previous), useText(scope, revision)];
   const failure = error ?? before.error;
+  const [label, to, restored] = isNewest
+    ? ['Undo', previous?.revision ?? 0, before.text]
+    : ['Roll back to this', revision.revision, text];
   return (
     <Card
       title={`Revision ${revision.revision}`}
       description={previous ? `Its changes to revision ${previous.revision}` : 'The oldest that is kept'}
       actions={
-        onRollBack &&
-        text !== undefined && (
-          <Button denied={denied} onClick={() => onRollBack({ revision: revision.revision, text })}>
-            Roll back to this
+        restored !== undefined && (
+          <Button denied={denied} onClick={() => onRollBack({ revision: to, text: restored })}>
+            {label}
           </Button>
         )
       }

@@ -1,9 +1,9 @@
 // The user's unapplied text, and how it takes in a change that somebody else made meanwhile.
 
 import { merge } from 'node-diff3';
-import { useEffect, useState } from 'react';
 import { useMe } from '../../api';
 import type { Problem } from '../../editor';
+import { useKeptDraft } from '../../lib/unsaved';
 import { nameOf, type Scope, type Stored } from './policy';
 
 export interface Draft {
@@ -12,30 +12,9 @@ export interface Draft {
   text: string;
 }
 
-/** Kept in the tab's storage, so that it survives a look at another page, the Back button and a reload. */
 export function useDraft(scope: Scope) {
-  // The key is fixed, so that a draft never passes to another user who logs in over this page.
-  const [key] = useState(`quorate-policy-draft ${nameOf(scope)} ${useMe().user ?? ''}`);
-  const [draft, setDraft] = useState<Draft | undefined>(() => {
-    try {
-      return JSON.parse(sessionStorage.getItem(key) ?? 'null') ?? undefined;
-    } catch {
-      return undefined;
-    }
-  });
-  useEffect(() => {
-    try {
-      if (draft) sessionStorage.setItem(key, JSON.stringify(draft));
-      else sessionStorage.removeItem(key);
-    } catch {
-      // The browser blocks site data. The draft then lasts as long as this page.
-    }
-    if (!draft) return;
-    const warn = (event: Event) => event.preventDefault();
-    addEventListener('beforeunload', warn);
-    return () => removeEventListener('beforeunload', warn);
-  }, [key, draft]);
-  return [draft, setDraft] as const;
+  // The name has the user, so that a draft never passes to another one who logs in over this page.
+  return useKeptDraft<Draft>(`policy ${nameOf(scope)} ${useMe().user ?? ''}`);
 }
 
 /** A three-way merge by lines. Lines that both changed are kept twice, between markers as in Git. */

@@ -2,18 +2,14 @@
 
 import type { Schema } from '../../api';
 import { count } from '../../lib/format';
-import { Badge, type Column } from '../../ui';
+import type { Column } from '../../ui';
 import { RecipeList } from '../keys/RecipeList';
 
 const COLUMNS: Column<Schema<'Queue'>>[] = [
   { header: 'Ready', align: 'right', cell: ({ ready }) => count(ready) },
   { header: 'Claimed', align: 'right', cell: ({ claimed }) => count(claimed) },
   { header: 'Delayed', align: 'right', wide: true, cell: ({ delayed }) => count(delayed) },
-  {
-    header: 'Dead letters',
-    align: 'right',
-    cell: ({ dead }) => (dead > 0 ? <Badge tone="warn">{count(dead)}</Badge> : 0),
-  },
+  { header: 'Dead letters', align: 'right', cell: ({ dead }) => count(dead) },
   { header: 'Waiting consumers', align: 'right', wide: true, cell: ({ waiting }) => count(waiting) },
 ];
 

@@ -1,8 +1,9 @@
 // Creates or changes a quota. It sends only what was edited, so it keeps another operator's change of the rest.
 
 import { useState } from 'react';
-import { api, call, useAction } from '../../api';
-import { Confirm, Field, printable, Select, toast } from '../../ui';
+import { api, call, useAction, useLive, withoutFlags } from '../../api';
+import { Confirm, Field, Notice, printable, Select, toast } from '../../ui';
+import { pitfall } from '../keys/prefixes';
 import { ReasonField } from '../policies/signature';
 import { type Entry, RESOURCES, type Resource, titleOf } from './model';
 
@@ -13,17 +14,25 @@ const KINDS = [
 
 type List = 'users' | 'prefixes';
 
-export function QuotaDialog({ entry, onClose }: { entry?: Entry; onClose: () => void }) {
-  const [kind, setKind] = useState(entry?.kind ?? 'namespace');
+export function QuotaDialog({ entry: chosen, onClose }: { entry?: Entry; onClose: () => void }) {
+  const [kind, setKind] = useState(chosen?.kind ?? 'namespace');
   const [edits, setEdits] = useState<Partial<Record<Resource | List | 'name', string>>>({});
   const [why, setWhy] = useState('');
-  const name = entry?.name ?? edits.name?.trim() ?? '';
-  const list = (id: List) => edits[id]?.split('\n').filter((line) => line.trim());
+  const name = chosen?.name ?? edits.name?.trim() ?? '';
+  // The typed name may have a quota already, which the fields then show.
+  const named = useLive('/v1/quotas', { query: { [kind]: name } }, { enabled: !chosen && !!name, keepPrevious: false });
+  const entry = chosen ?? named.data?.entries.find(({ quota }) => quota);
+  const list = (id: List) =>
+    edits[id]
+      ?.split('\n')
+      .map((line) => line.trim())
+      .filter(Boolean);
   const limits = RESOURCES.filter(({ id }) => id in edits).map(({ id }) => [id, edits[id]?.trim() || 'none']);
   const users = kind === 'namespace' ? list('users') : undefined;
   const body = { [kind]: name, ...Object.fromEntries(limits), users, prefixes: list('prefixes'), why };
   const action = useAction(() => call(api.POST('/v1/quotas', { body })), {
-    onSuccess: ({ warnings }) => toast(printable([`Set the quota of ${kind} ${name}`, ...warnings].join('; '))),
+    onSuccess: ({ warnings }) =>
+      toast(printable([`Set the quota of ${kind} ${name}`, ...warnings.map(withoutFlags)].join('; '))),
   });
   const edited = (id: keyof typeof edits, stored = '') => ({
     autoCapitalize: 'off',
@@ -33,20 +42,21 @@ export function QuotaDialog({ entry, onClose }: { entry?: Entry; onClose: () => 
   });
   return (
     <Confirm
-      title={entry ? printable(`Quota of ${titleOf(entry)}`) : 'New quota'}
+      title={chosen ? printable(`Quota of ${titleOf(chosen)}`) : 'New quota'}
       confirm="Save"
-      disabled={!name}
+      disabled={!name || (!chosen && named.isPending)}
       action={action}
       onConfirm={() => action.mutateAsync()}
       onClose={onClose}
     >
       <p>An empty limit is no limit. Lowering one removes nothing.</p>
-      {!entry && (
+      {!chosen && (
         <>
           <Select label="Kind" value={kind} options={KINDS} onChange={setKind} />
           <Field label="Name">
             <input {...edited('name')} />
           </Field>
+          {entry && <Notice>This {kind} already has a quota. The fields show it, and saving changes it.</Notice>}
         </>
       )}
       {RESOURCES.map(({ id, label, format, hint }) => (
@@ -63,7 +73,11 @@ export function QuotaDialog({ entry, onClose }: { entry?: Entry; onClose: () => 
           <textarea rows={2} {...edited('users', entry?.quota?.users.join('\n'))} />
         </Field>
       )}
-      <Field label="Prefixes" hint="One on each line. Without any, the keys that the users may write count.">
+      <Field
+        label="Prefixes"
+        error={list('prefixes')?.map(pitfall).find(Boolean)}
+        hint="One on each line. Without any, the keys that the users may write count."
+      >
         <textarea rows={2} {...edited('prefixes', entry?.quota?.prefixes.join('\n'))} />
       </Field>
       <ReasonField value={why} onChange={setWhy} />

@@ -1,18 +1,19 @@
-// One scheduled job: its schedule and its last runs.
+// One scheduled job: its problems, its schedule and its last runs.
 
 import { type Schema, useLive } from '../../api';
 import { dateTime, duration } from '../../lib/format';
-import { Button, Card, type Column, Empty, Facts, Loaded, Notice, Page, Table, Text, Time } from '../../ui';
+import { Button, Card, type Column, Empty, Facts, Loaded, Page, ProblemNotices, Table, Text, Time } from '../../ui';
 import { StaleCopy } from '../keys/notes';
 import { folderHref, Name } from '../keys/paths';
 import { NextRun, Outcome, Replicas, When } from './cells';
+import { JobActions } from './JobActions';
 
 const RUNS = 50;
 
 const COLUMNS: Column<Schema<'JobRun'>>[] = [
   { header: 'Scheduled', cell: ({ scheduled_at_ms }) => dateTime(scheduled_at_ms) },
   { header: 'Outcome', cell: (run) => <Outcome run={run} /> },
-  { header: 'Host', wide: true, cell: ({ host }) => <Text truncate>{host ?? '–'}</Text> },
+  { header: 'Host', cell: ({ host }) => <Text truncate>{host ?? '–'}</Text> },
   { header: 'Started', wide: true, cell: ({ started_at_ms: ms }) => (ms === null ? '–' : <Time ms={ms} />) },
   { header: 'Duration', align: 'right', wide: true, cell: ({ duration_ms: ms }) => (ms === null ? '–' : duration(ms)) },
   { header: 'Error', cell: ({ error }) => <Text>{error}</Text> },
@@ -26,7 +27,14 @@ export function JobPage({ name }: { name: string }) {
     <Page
       title={<Name value={name} />}
       crumbs={[{ label: 'Schedules', href: '/schedules' }]}
-      actions={job && <Button href={folderHref(job.state_prefix)}>Browse its keys</Button>}
+      actions={
+        job && (
+          <>
+            <Button href={folderHref(job.state_prefix)}>Browse its keys</Button>
+            <JobActions job={job} />
+          </>
+        )
+      }
     >
       <StaleCopy of={page.data} />
       <Loaded query={page}>
@@ -50,7 +58,7 @@ function Details({ job }: { job: Schema<'Job'> }) {
   const isScheduled = job.schedule !== null;
   return (
     <>
-      {isScheduled && job.replicas === 0 && <Notice tone="warn">No replica is alive, so the job does not run.</Notice>}
+      <ProblemNotices problems={job.problems} />
       <Card title="Schedule">
         <Facts
           items={[

@@ -6,7 +6,13 @@ import { Badge, Text, Time, type Tone } from '../../ui';
 
 type Props = { job: Schema<'Job'> };
 
-const TONES: Record<string, Tone> = { running: 'info', succeeded: 'ok', failed: 'bad', interrupted: 'warn' };
+const TONES: Record<string, Tone> = {
+  running: 'info',
+  succeeded: 'ok',
+  failed: 'bad',
+  interrupted: 'warn',
+  unfinished: 'warn',
+};
 
 export function Outcome({ run: { outcome } }: { run: Schema<'JobRun'> }) {
   return <Badge tone={TONES[outcome] ?? 'neutral'}>{outcome}</Badge>;
@@ -27,8 +33,7 @@ export function When({ job: { schedule, zone } }: Props) {
 }
 
 export function Replicas({ job: { schedule, replicas } }: Props) {
-  if (replicas > 0) return count(replicas);
-  return schedule === null ? '–' : <Badge tone="warn">none</Badge>;
+  return schedule === null ? '–' : count(replicas);
 }
 
 export function NextRun({ job: { next_at_ms } }: Props) {

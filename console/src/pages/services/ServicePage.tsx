@@ -17,7 +17,7 @@ import { ChangeDialogs } from './changes';
 import { InstanceDetails } from './InstanceDetails';
 import { INSTANCE_FILTERS, Instances, useInstances } from './Instances';
 import { type Change, denial, type ServiceKey, targetOf } from './model';
-import { AlertNotices, ProblemNotices, RemoteNotice, RolloutNotice, useAlerts } from './notices';
+import { AlertNotices, RemoteNotice, RolloutNotice, ServiceProblems, useAlerts } from './notices';
 import { Overrides } from './Overrides';
 import { Timeline } from './Timeline';
 
@@ -30,7 +30,7 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   const [change, setChange] = useState<Change>();
   const instances = useInstances(service, tab === 'instances');
   const traffic = useLive('/v1/traffic/{service}', { path: { service: name }, query: { namespace } });
-  const alerts = useAlerts(namespace)(service);
+  const alerts = useAlerts(service);
   const header = {
     title: <ServiceName namespace={namespace} name={name} />,
     crumbs: [
@@ -52,10 +52,10 @@ export function ServicePage({ service }: { service: ServiceKey }) {
   return (
     <Page
       {...header}
-      badges={page && <HealthBadge health={page.health} problems={page.problems} traffic={total} alerts={alerts} />}
+      badges={page && <HealthBadge health={page.health} problems={page.problems} instances={page.counts.instances} />}
       actions={<ServiceLinks namespace={namespace} service={name} current="service" />}
     >
-      {page?.complete && <ProblemNotices page={page} />}
+      {page?.complete && <ServiceProblems page={page} />}
       {page?.complete && <RemoteNotice page={page} />}
       <AlertNotices alerts={alerts} />
       <RolloutNotice service={service} />

@@ -2,11 +2,10 @@
 
 import type { Schema } from '../../api';
 import { type Cursor, hrefWith, links } from '../../lib/url';
-import { Button, Empty, Pager, ServiceName, Table } from '../../ui';
-import { HealthBadge, ProblemTexts } from './badges';
+import { Button, Empty, Pager, ProblemTexts, ServiceName, Table } from '../../ui';
+import { HealthBadge } from './badges';
 import { callableText, capacityNotes } from './capacity';
 import { figureColumns } from './figures';
-import { useAlerts } from './notices';
 
 type Row = Schema<'InventoryService'>;
 
@@ -17,7 +16,6 @@ interface Props {
 }
 
 export function ServiceTable({ page, cursor, isFiltered }: Props) {
-  const alertsOf = useAlerts('*');
   const empty = isFiltered ? (
     <Empty
       title="No service matches"
@@ -47,7 +45,7 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
             header: 'Health',
             cell: (row) => (
               <>
-                <HealthBadge health={row.health} problems={row.problems} traffic={row.traffic} alerts={alertsOf(row)} />
+                <HealthBadge {...row} />
                 <ProblemTexts problems={row.problems} />
               </>
             ),
@@ -64,7 +62,9 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
 function instances(row: Row) {
   return (
     <>
-      <span className="nowrap">{row.health === 'remote' ? 'None here' : `${callableText(row)} callable`}</span>{' '}
+      <span className="nowrap">
+        {row.instances === 0 && row.copies > 0 ? 'None here' : `${callableText(row)} callable`}
+      </span>{' '}
       <span className="muted small">{capacityNotes(row)}</span>
     </>
   );

@@ -91,7 +91,7 @@ export function ServicesPage() {
           <Stat
             label="Unhealthy"
             value={count(unhealthy)}
-            tone={totals.down + totals.empty + totals.unreachable > 0 ? 'bad' : unhealthy > 0 ? 'warn' : 'neutral'}
+            tone={totals.outages > 0 ? 'bad' : unhealthy > 0 ? 'warn' : 'neutral'}
             href={here({ health: 'impaired' })}
           />
           <CapacityStat counts={totals} />

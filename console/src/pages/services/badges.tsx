@@ -1,14 +1,13 @@
 // The words and tones of a service's health and an instance's state.
 
 import type { Schema } from '../../api';
-import { isFailing } from '../../lib/health';
-import { Badge, capitalized, Text, type Tone } from '../../ui';
+import { Badge, type Tone, toneOf } from '../../ui';
 
 export const HEALTH: Record<Schema<'ServiceHealth'>, [string, Tone]> = {
   healthy: ['Healthy', 'ok'],
   degraded: ['Degraded', 'warn'],
   down: ['Down', 'bad'],
-  empty: ['No instances', 'bad'],
+  empty: ['No instances', 'neutral'],
   remote: ['In other regions', 'info'],
 };
 
@@ -31,33 +30,25 @@ const UP_BUT: Record<Schema<'CallProblem'>, [string, Tone]> = {
   declining: ['Up, but fewer calls succeed', 'bad'],
 };
 
+/** By the code of a degraded service's first problem. */
+const DEGRADED: Record<string, string> = {
+  no_callable_instance: 'Up, but unreachable',
+  route_without_instances: 'Up, but unreachable',
+  calls_failing: 'Up, but failing',
+  calls_refused: 'Up, but refusing',
+  alert_firing: 'Up, but alerting',
+};
+
 interface HealthProps {
   health: Schema<'ServiceHealth'>;
   problems: Schema<'ServiceProblem'>[];
-  traffic?: Schema<'TrafficFigures'>;
-  alerts?: readonly unknown[];
+  instances: number;
 }
 
-/** Health comes from the states of the instances, so a healthy service can still fail its calls or have an alert. */
-export function HealthBadge({ health, problems, traffic, alerts = [] }: HealthProps) {
-  const isUp = health === 'healthy' || health === 'degraded';
-  if (isUp && problems.some(({ outage }) => outage)) return <Badge tone="bad">Up, but unreachable</Badge>;
-  if (health === 'remote' && isFailing(traffic)) return <Badge tone="bad">Remote, and failing</Badge>;
-  if (health === 'healthy' && alerts.length > 0 && !isFailing(traffic))
-    return <Badge tone="bad">Up, but alerting</Badge>;
-  const [label, tone] =
-    isUp && traffic?.problem
-      ? UP_BUT[traffic.problem]
-      : HEALTH[health === 'healthy' && problems.length > 0 ? 'degraded' : health];
-  return <Badge tone={tone}>{label}</Badge>;
-}
-
-export function ProblemTexts({ problems }: Pick<HealthProps, 'problems'>) {
-  return problems.map(({ code, text }) => (
-    <div key={code} className="muted small">
-      <Text>{capitalized(text)}</Text>
-    </div>
-  ));
+export function HealthBadge({ health, problems: [worst], instances }: HealthProps) {
+  const [label, tone] = HEALTH[health];
+  const cause = health === 'degraded' && instances > 0 && DEGRADED[worst?.code ?? ''];
+  return <Badge tone={worst ? toneOf(worst) : tone}>{cause || label}</Badge>;
 }
 
 export function StateBadge({ instance: { state, traffic } }: { instance: Schema<'InventoryInstance'> }) {

@@ -3,31 +3,25 @@
 import { useState } from 'react';
 import { type Schema, useLive } from '../../api';
 import { links } from '../../lib/url';
-import { capitalized, Link, Notice, Text, Time } from '../../ui';
+import { Link, Notice, ProblemNotices, Text, Time } from '../../ui';
 import { SilenceNote } from '../alerts/AlertSummary';
 import type { Alert, SilenceTarget } from '../alerts/model';
 import { SilenceButton, SilenceDialog } from '../alerts/SilenceDialog';
 import { TONES } from '../rollouts/state';
 import type { ServiceKey } from './model';
 
-/** Polls the alerts of a namespace, or of `*`, and returns a function that picks those of one service. */
-export function useAlerts(namespace: string): (service: ServiceKey) => Alert[] {
-  const alerts = useLive('/v1/alerts', { query: { namespace } }).data?.alerts ?? [];
-  return ({ namespace, name }) => alerts.filter((alert) => alert.namespace === namespace && alert.service === name);
+export function useAlerts({ namespace, name }: ServiceKey): Alert[] {
+  return useLive('/v1/alerts', { query: { namespace } }).data?.alerts.filter(({ service }) => service === name) ?? [];
 }
 
-/** The list of instances already explains a service that has none. */
-export function ProblemNotices({ page: { problems, health } }: { page: Schema<'InventoryInstances'> }) {
-  const shown = problems.filter(({ outage }) => !outage || health !== 'empty');
-  return shown.map(({ code, outage, text, advice }) => (
-    <Notice key={code} tone={outage ? 'bad' : 'warn'} title={<Text>{capitalized(text)}</Text>}>
-      {capitalized(advice)}.
-    </Notice>
-  ));
+/** The list of instances already explains a service that has none, and an alert has a notice of its own. */
+export function ServiceProblems({ page: { problems, health } }: { page: Schema<'InventoryInstances'> }) {
+  const isShown = (code: string) => code !== 'alert_firing' && (code !== 'no_callable_instance' || health !== 'empty');
+  return <ProblemNotices problems={problems.filter(({ code }) => isShown(code))} />;
 }
 
-export function RemoteNotice({ page: { health } }: { page: Schema<'InventoryInstances'> }) {
-  if (health !== 'remote') return null;
+export function RemoteNotice({ page: { counts } }: { page: Schema<'InventoryInstances'> }) {
+  if (counts.instances > 0 || counts.copies === 0) return null;
   return (
     <Notice tone="info" title="No instance is registered in this region">
       Callers use the instances of other regions, unless the service's policy excludes those regions.

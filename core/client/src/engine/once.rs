@@ -13,7 +13,9 @@
 
 use std::time::{Duration, SystemTime};
 
-use quorate_timetable::records::{DONE, RUNNING, RunRecord, encode, time_of};
+use quorate_timetable::records::{
+    DONE, HORIZON, RUNNING, RunRecord, UNFINISHED, encode, entry, time_of,
+};
 use quorate_types::{Error, ErrorCode};
 
 use super::protocol::{Protocol, Step, field, first, object, ranges};
@@ -26,9 +28,6 @@ use quorate_types::recipe::{check_name, state_prefix};
 const END_OF_TIME: i64 = 253_402_300_800_000;
 /// The records that one acquisition may delete. More than one, to catch up with concurrent runs.
 const MAX_PRUNED: u32 = 8;
-
-/// The directory of the times that a schedule has begun, and not completed.
-pub(crate) const UNFINISHED: &str = "unfinished/";
 
 /// The prefix of a job's keys.
 pub(crate) fn directory(name: &str) -> String {
@@ -78,7 +77,7 @@ impl Occurrence {
 
     /// This time's key in one of the job's directories.
     pub(crate) fn entry(&self, directory: &str) -> String {
-        format!("{}{directory}{:015}", self.prefix, self.time)
+        self.key(&entry(directory, self.time))
     }
 
     pub(crate) fn running(&self) -> String {
@@ -90,7 +89,7 @@ impl Occurrence {
     }
 
     pub(crate) fn horizon(&self) -> String {
-        self.key("horizon")
+        self.key(HORIZON)
     }
 
     /// Reads the oldest records, for [`Occurrence::claim`].

@@ -21,12 +21,12 @@ use std::collections::BTreeSet;
 
 use quorate_timetable::Timetable;
 use quorate_timetable::records::{
-    DONE, Outcome, REPLICAS, RUNNING, RunRecord, SCHEDULE, StoredSchedule, decode, encode, time_of,
+    DONE, Outcome, REPLICAS, RUNNING, RunRecord, SCHEDULE, StoredSchedule, UNFINISHED, Unfinished,
+    decode, encode, time_of,
 };
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::once::{Occurrence, UNFINISHED};
+use super::once::Occurrence;
 use super::protocol::{field, ranges, unchanged};
 use crate::kv::{
     Compare, KeyValue, Op, Order, PutOptions, RangeOptions, RangeResult, SortBy, Txn, TxnResult,
@@ -38,18 +38,6 @@ pub const MAX_ATTEMPTS: u32 = 5;
 const PUNCTUAL: i64 = 10_000;
 /// The most runs and unfinished times that are read.
 const MAX_READ: u32 = 256;
-
-/// The value of `unfinished/T`.
-#[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
-pub(crate) struct Unfinished {
-    /// The runs that have begun.
-    attempts: u32,
-    /// Whether somebody has asked for this run, whatever the time is.
-    pub(crate) requested: bool,
-    /// The latest of those runs.
-    run: RunRecord,
-}
 
 /// The replica's next action. After each but the last, it calls [`Planner::read`].
 #[derive(Debug)]

@@ -34,6 +34,9 @@ use crate::watch::{EventKind, KeyEvent, watch};
 
 /// The most slow handovers that a worker's key lists.
 const MAX_LISTED_SLOW: usize = 1024;
+/// The most errors that a worker's key lists, and the characters of each.
+const MAX_LISTED_ERRORS: usize = 64;
+const MAX_ERROR_CHARS: usize = 256;
 
 /// Why a session has ended, if not with an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +52,9 @@ pub(super) enum End {
 /// A report about the work on a partition.
 enum Report {
     Slow(String),
-    Ended(String, Ending),
+    Recovered(String),
+    /// With the error of a failure.
+    Ended(String, Ending, Option<String>),
 }
 
 pub(super) struct Session {
@@ -62,7 +67,7 @@ pub(super) struct Session {
     /// The partitions whose work was asked to stop because their name was removed.
     removed: HashSet<String>,
     reporter: mpsc::UnboundedSender<Report>,
-    /// Has at most two for each tenure.
+    /// Has at most three for each tenure.
     reports: mpsc::UnboundedReceiver<Report>,
     /// The value that the worker's key should have.
     record: records::Worker,
@@ -233,6 +238,7 @@ impl Session {
                 tenure.ask_to_stop();
             }
         }
+        (self.record.errors).retain(|name, _| self.share.is_assigned(name));
     }
 
     fn freed(&mut self, kind: EventKind, name: &str, revision: i64) {
@@ -275,7 +281,16 @@ impl Session {
                 self.record.slow.push(name);
             }
             Report::Slow(_) => {}
-            Report::Ended(name, ending) => {
+            Report::Recovered(name) => drop(self.record.errors.remove(&name)),
+            Report::Ended(name, ending, error) => {
+                let errors = &mut self.record.errors;
+                errors.remove(&name);
+                if let Some(error) = error
+                    && errors.len() < MAX_LISTED_ERRORS
+                    && self.share.is_assigned(&name)
+                {
+                    errors.insert(name.clone(), format!("{error:.MAX_ERROR_CHARS$}"));
+                }
                 self.record.slow.retain(|slow| *slow != name);
                 // A plan without the name may be on its way, and would stop a partition that is claimed again at once.
                 let ending = match self.removed.remove(&name) {
@@ -385,8 +400,9 @@ impl Session {
         self.tenures.insert(name.clone(), (tenure.clone(), release));
         tokio::spawn(async move {
             let slow = || drop(reporter.send(Report::Slow(name.clone())));
-            let ending = tenure.supervise(stopped, timeout, slow).await;
-            let _ = reporter.send(Report::Ended(name, ending));
+            let recovered = || drop(reporter.send(Report::Recovered(name.clone())));
+            let ending = tenure.supervise(stopped, timeout, slow, recovered).await;
+            let _ = reporter.send(Report::Ended(name, ending, tenure.error()));
         });
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use antidote::Mutex;
-use quorate_partition::{Ending, keys};
+use quorate_partition::{Ending, RECOVERY, keys};
 use quorate_types::Error;
 use tokio::time::sleep;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -172,6 +172,11 @@ impl Tenure {
         self.0.fence.hold.token
     }
 
+    /// The error that the work has named.
+    pub(super) fn error(&self) -> Option<String> {
+        self.0.fence.hold.verdict.lock().error.clone()
+    }
+
     pub(super) fn ask_to_stop(&self) {
         self.0.asked.cancel();
     }
@@ -182,10 +187,11 @@ impl Tenure {
 
     /// Applies the worker's stop and the handover timeout. Returns when the owner key may be released.
     pub(super) async fn supervise(
-        self,
+        &self,
         stopped: CancellationToken,
         timeout: Duration,
         report_slow: impl FnOnce(),
+        report_recovery: impl FnOnce(),
     ) -> Ending {
         let hold = &self.0.fence.hold;
         let stop = async {
@@ -206,12 +212,16 @@ impl Tenure {
             sleep(SLOW_HANDOVER).await;
             report_slow();
         };
+        let recovery = async {
+            sleep(RECOVERY).await;
+            report_recovery();
+        };
         let all = async {
-            tokio::join!(stop, deadline, slow);
+            tokio::join!(stop, deadline, slow, recovery);
             pending::<()>().await;
         };
         hold.settled.run_until_cancelled(all).await;
-        if hold.verdict.lock().error.is_some() {
+        if self.error().is_some() {
             Ending::Failed
         } else if self.0.asked.is_cancelled() || hold.is_lost() {
             Ending::Asked

@@ -23,12 +23,14 @@ use quorate_types::{Error, ErrorCode};
 use tokio_util::sync::CancellationToken;
 
 #[doc(hidden)]
-pub use self::status::{JobRun, JobStatus};
+pub use self::status::JobStatus;
 use crate::Client;
 use crate::engine::once::Occurrence;
 pub use crate::engine::schedule::MAX_ATTEMPTS;
 use crate::lock::{HoldLimits, LockGuard};
 use crate::runner::{Guard, Runner};
+#[doc(hidden)]
+pub use quorate_timetable::records::Run as JobRun;
 
 /// How late a missed time still runs, in a schedule that states no grace period.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(300);

@@ -2,17 +2,17 @@
 
 use std::time::{Duration, SystemTime};
 
+use quorate_timetable::millis;
 use quorate_timetable::records::{
-    DONE, REPLICAS, RUNNING, RunRecord, SCHEDULE, StoredSchedule, decode, encode, time_of,
+    DONE, REPLICAS, RUNNING, Run, RunState, SCHEDULE, StoredSchedule, UNFINISHED, Unfinished,
+    decode, join,
 };
-use quorate_timetable::{from_millis, millis};
 use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
-use crate::engine::once::{Occurrence, UNFINISHED};
+use crate::engine::once::Occurrence;
 use crate::engine::protocol::{first, ranges};
-use crate::engine::schedule::Unfinished;
-use crate::kv::{Compare, KeyValue, Op, Order, RangeOptions, SortBy, Txn, prefix_end};
+use crate::kv::{Compare, Op, Order, RangeOptions, SortBy, Txn, prefix_end};
 use crate::once::KEPT_RUNS;
 use crate::waiting::{event, patient_txn, within};
 
@@ -23,29 +23,8 @@ pub struct JobStatus {
     pub schedule: Option<StoredSchedule>,
     /// The replicas that are alive, also those that stand by.
     pub replicas: u64,
-    /// The runs in progress, and then the latest completed ones, newest first.
-    pub runs: Vec<JobRun>,
-}
-
-/// A run in progress, which has no outcome, or a completed time.
-#[derive(Clone, Debug)]
-pub struct JobRun {
-    /// The scheduled time.
-    pub scheduled: SystemTime,
-    /// The stored record.
-    pub record: RunRecord,
-}
-
-impl JobRun {
-    fn new(kv: &KeyValue, is_done: bool) -> Self {
-        let mut record: RunRecord = decode(&kv.value).unwrap_or_default();
-        if is_done {
-            // Release 0.4.0 records only successes.
-            (record.outcome).get_or_insert(quorate_timetable::records::Outcome::Succeeded);
-        }
-        let scheduled = from_millis(time_of(&kv.key).unwrap_or(0));
-        Self { scheduled, record }
-    }
+    /// The runs in progress, the unfinished ones, and the latest completed ones, each newest first.
+    pub runs: Vec<Run>,
 }
 
 /// For the command line and the bindings' sandboxes. Not a stable API.
@@ -66,18 +45,25 @@ impl Client {
         let reads = [
             directory(REPLICAS).count_only(),
             newest(RUNNING, KEPT_RUNS),
+            newest(UNFINISHED, KEPT_RUNS),
             newest(DONE, runs.clamp(1, KEPT_RUNS)),
         ];
         let txn = Txn::new().then([Op::get(job.key(SCHEDULE))]);
         let result = self.txn(txn.then(reads.map(Op::range))).await?;
-        let [schedule, replicas, running, done] = ranges(&result);
-        let running = running.kvs.iter().map(|kv| JobRun::new(kv, false));
+        let [schedule, replicas, running, unfinished, done] = ranges(&result);
+        let runs =
+            [(RUNNING, running), (UNFINISHED, unfinished), (DONE, done)].map(|(part, range)| {
+                Vec::from_iter(
+                    range
+                        .kvs
+                        .iter()
+                        .filter_map(|kv| Run::read(part, &kv.key, &kv.value)),
+                )
+            });
         Ok(JobStatus {
             schedule: schedule.kvs.first().and_then(|kv| decode(&kv.value)),
             replicas: replicas.count,
-            runs: running
-                .chain(done.kvs.iter().map(|kv| JobRun::new(kv, true)))
-                .collect(),
+            runs: join(runs),
         })
     }
 
@@ -91,7 +77,7 @@ impl Client {
         name: &str,
         time: Option<SystemTime>,
         timeout: Option<Duration>,
-    ) -> Result<JobRun, Error> {
+    ) -> Result<Run, Error> {
         let job = Occurrence::new(name, time.unwrap_or(SystemTime::UNIX_EPOCH))?;
         let (inner, directory) = (&self.inner, job.key("").into_bytes());
         let change = |after: i64| {
@@ -121,17 +107,15 @@ impl Client {
             Some(_) => job.clone(),
             None => job.at(self.next_unrecorded(name, &stored).await?),
         };
-        let mut request = Unfinished::default();
-        request.requested = true;
         let request = Txn::new()
             .when([occurrence.done(), occurrence.entry(UNFINISHED)].map(Compare::missing))
-            .then([Op::put(occurrence.entry(UNFINISHED), encode(&request))]);
+            .then([Op::put(occurrence.entry(UNFINISHED), Unfinished::request())]);
         let done = async {
             patient_txn(inner, &request.into_wire()?, true).await?;
             loop {
                 let result = read(occurrence.done()).await?;
-                match first(&result, 0) {
-                    Some(record) => return Ok(JobRun::new(record, true)),
+                match first(&result, 0).and_then(|kv| Run::read(DONE, &kv.key, &kv.value)) {
+                    Some(run) => return Ok(run),
                     None => change(result.revision).await?,
                 }
             }
@@ -142,12 +126,11 @@ impl Client {
 
     async fn next_unrecorded(&self, name: &str, stored: &StoredSchedule) -> Result<i64, Error> {
         let runs = self.job_status(name, 1).await?.runs;
-        let after = runs
-            .iter()
-            .fold(SystemTime::now(), |after, run| after.max(run.scheduled));
-        let next = stored
-            .timetable()
-            .and_then(|times| times.next_after(millis(after)));
+        let begun = runs.iter().filter(|run| run.state != RunState::Requested);
+        let after = begun.fold(millis(SystemTime::now()), |after, run| {
+            after.max(run.scheduled_ms)
+        });
+        let next = stored.timetable().and_then(|times| times.next_after(after));
         let none = || format!("job {name:?}: its schedule has no more times");
         next.ok_or_else(|| Error::new(ErrorCode::FailedPrecondition, none()))
     }

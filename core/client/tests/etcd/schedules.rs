@@ -29,7 +29,8 @@ async fn replicas_run_each_time_once_and_record_a_failure() {
     let times = times.into_inner().unwrap();
     assert!(times.is_sorted_by(|a, b| a < b), "{times:?}");
     let runs = etcd.client().job_status("app/tick", 9).await.unwrap().runs;
-    let sixth = runs.iter().find(|run| run.scheduled == times[5]).unwrap();
+    let time = quorate_timetable::millis(times[5]);
+    let sixth = runs.iter().find(|run| run.scheduled_ms == time).unwrap();
     assert_eq!(sixth.record.error.as_deref(), Some("the sixth fails"));
 }
 

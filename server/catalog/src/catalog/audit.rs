@@ -19,7 +19,13 @@ pub const CONSUL_AUTHOR: &str = "Consul API";
 /// The author of the changes through Nacos's API.
 pub const NACOS_AUTHOR: &str = "Nacos API";
 /// How the actions of changes of keys and documents start.
-const KEY_ACTIONS: [&str; 4] = ["put key ", "delete key", "revoke lease ", "config publish"];
+const KEY_ACTIONS: [&str; 5] = [
+    "put key ",
+    "delete key",
+    "fire job ",
+    "revoke lease ",
+    "config publish",
+];
 
 /// The audit records, oldest first.
 pub fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {

@@ -140,7 +140,7 @@ impl Change<'_> {
     fn draft(&self) -> Result<ConfigVersion, Error> {
         let none = || {
             rejected(format!(
-                "{} has no draft; 'quorate config publish --draft' makes one",
+                "{} has no draft; publish one first ('quorate config publish --draft')",
                 self.key
             ))
         };
@@ -197,7 +197,7 @@ impl Change<'_> {
         let current = number(self.document.current.as_ref());
         if draft.base != current {
             let why = format!(
-                "the draft of {key} was written for version {}, but {current} is current; discard it, and publish it again",
+                "the draft of {key} was written for version {}, but {current} is current; merge the newer changes into it, or discard it, and publish it again",
                 draft.base
             );
             return Err(Error::new(ErrorCode::Conflict, why));
@@ -300,7 +300,7 @@ impl Change<'_> {
         };
         check(catalog, (key, Some(&copy)), self.request).map_err(|error| match error.code() {
             ErrorCode::InvalidArgument if keeps_schema => rejected(format!(
-                "{}; version {wanted} had no schema, and --force restores it without one",
+                "{}; version {wanted} had no schema, and forcing the revert restores it without one (--force)",
                 error.message()
             )),
             _ => error,

@@ -59,7 +59,7 @@ pub(super) fn check(
                     Ok(()) => error.message().to_owned(),
                     Err(_) => "one that you may not read".to_owned(),
                 };
-                rejected(format!("this would break a document that inherits {key}: {why}; change that first, or use --force"))
+                rejected(format!("this would break a document that inherits {key}: {why}; change that first (or use --force)"))
             })?;
         }
     }

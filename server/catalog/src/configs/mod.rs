@@ -1,7 +1,8 @@
 //! Configuration documents in the catalog.
 //!
 //! - `store`: their records, limits and history; `check`: what a version must pass;
-//! - `publish`: new versions; `restore`: those of a deleted document; `change`: all other actions; `release`: the steps of a release;
+//! - `publish`: new versions; `draft`: their base; `restore`: those of a deleted document;
+//! - `change`: all other actions; `release`: the steps of a release;
 //! - `push`: what a directory's publication replaces and deletes; `group`: its releases, which move together;
 //! - `foreign`: unchecked contents from Nacos; `gray`: its betas and tags; `namespaces`: its descriptions of those;
 //! - `lineage`: the versions that a listener gets; `resolve`: their merged content; `review`: diffs and warnings;
@@ -9,6 +10,7 @@
 
 mod change;
 mod check;
+mod draft;
 mod foreign;
 mod gray;
 mod group;

@@ -21,7 +21,7 @@ use super::foreign::Edit;
 use super::resolve::{context, unreadable};
 use super::review::{diff, drift, was_taken_back};
 use super::store::{self, Editor, without_body};
-use super::{Request, gray, group, invalid, push, rejected, release, restore};
+use super::{Request, draft, gray, group, invalid, push, rejected, release, restore};
 use crate::catalog::audited;
 
 /// Maximum number of documents in one publication.
@@ -183,13 +183,14 @@ fn add(
             .transpose()
     };
     let current = whole(document.current.as_ref())?;
-    let pending = whole(
-        document
-            .draft
-            .as_ref()
-            .filter(|_| given.draft)
-            .or(candidate(&document)),
-    )?;
+    let mut replaced = whole(document.draft.as_ref().filter(|_| given.draft))?;
+    if let Some(replaced) = replaced.as_mut().filter(|_| publication.merged_version > 0) {
+        draft::merge_secrets(&editor.after, key, replaced, publication.merged_version)?;
+    }
+    let base = replaced
+        .as_ref()
+        .and_then(|replaced| draft::base(replaced, publication));
+    let pending = replaced.or(whole(candidate(&document))?);
     let edited = pending.as_ref().or(current.as_ref());
     let none = ConfigVersion::default();
     let deleted = restore::last_current(&editor.after, key, &document);
@@ -267,7 +268,7 @@ fn add(
         return Err(rejected(release::busy(key, releasing) + hint));
     }
     // A draft that is written during a release is meant to follow it.
-    version.base = number(candidate(&document).or(current.as_ref()));
+    version.base = base.unwrap_or(number(candidate(&document).or(current.as_ref())));
     let is_same = |old: &&ConfigVersion| {
         is_identical(old, &version)
             && (old.rules == version.rules || drift(&editor.after, key, old) == ConfigDrift::None)
@@ -316,7 +317,7 @@ fn add(
         }
     } else if document.requires_approval {
         return Err(rejected(format!(
-            "{key} requires approval; publish it with --draft, have another user run 'quorate config approve', and release it"
+            "{key} requires approval; publish it as a draft (--draft), have another user approve it ('quorate config approve'), and release it"
         )));
     } else {
         let has_steps = given.plan.as_ref().is_some_and(|plan| plan.steps != [100]);
@@ -386,7 +387,7 @@ pub(super) fn next_version(
         .or(is_file.then_some(ConfigFormat::Text));
     let format = format.ok_or_else(|| {
         invalid(format!(
-            "the name {key} does not show its format; give one, as with --format text"
+            "the name {key} does not show its format; give one (as with --format text)"
         ))
     })?;
     let (attributes, is_unchecked) = (edit.attributes(format)?, edit.is_unchecked());

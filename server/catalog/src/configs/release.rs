@@ -49,7 +49,7 @@ pub(super) fn start(
     let needs_listeners = group.as_ref().is_none_or(|group| !group.is_unjudged);
     if needs_listeners && all == 0 {
         return Err(rejected(format!(
-            "{key} has no listener, so no step could be judged; start a program that reads it, or use --steps 100"
+            "{key} has no listener, so no step could be judged; start a program that reads it, or publish it at once (--steps 100)"
         )));
     }
     if needs_listeners && has_target && targeted == 0 {
@@ -96,7 +96,7 @@ pub(super) fn require_no_release(key: &ServiceKey, document: &ConfigDocument) ->
 
 pub(super) fn busy(key: &ServiceKey, version: u64) -> String {
     format!(
-        "version {version} of {key} is being released; wait for it, or end it with 'quorate config promote --full' or 'quorate config abort'"
+        "version {version} of {key} is being released; wait for it, promote it fully ('quorate config promote --full'), or abort it ('quorate config abort')"
     )
 }
 

@@ -128,12 +128,12 @@ fn warnings(
     let (number, why) = (last.number, obstacle.map(|why| format!(" ({why})")));
     let kept = (!kept.is_empty()).then(|| {
         format!(
-            "it was deleted, and gets back the {kept} of version {number}; to start anew, use 'quorate config delete --purge'"
+            "it was deleted, and gets back the {kept} of version {number}; to start anew, purge it first ('quorate config delete --purge')"
         )
     });
     let lost = (!lost.is_empty()).then(|| {
         format!(
-            "it was deleted, and comes back without the {lost} of version {number}{}; 'quorate config revert --to {number}' restores that version whole",
+            "it was deleted, and comes back without the {lost} of version {number}{}; a revert restores that version whole ('quorate config revert --to {number}')",
             why.unwrap_or_default()
         )
     });

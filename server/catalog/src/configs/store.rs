@@ -234,7 +234,7 @@ impl<'a> Editor<'a> {
             .is_err()
         {
             let why = format!(
-                "document limit reached ({} documents, or {} versions of {} MiB); remove some with 'quorate config delete --purge'",
+                "document limit reached ({} documents, or {} versions of {} MiB); purge some ('quorate config delete --purge')",
                 DOCUMENTS.max_count,
                 CONTENTS.max_count,
                 CONTENTS.max_bytes >> 20

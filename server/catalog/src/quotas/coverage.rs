@@ -171,7 +171,7 @@ pub fn warnings(catalog: &Catalog, subject: &Subject) -> Vec<String> {
     let idle = Vec::from_iter(limited.filter(is_idle).map(Resource::noun));
     if !idle.is_empty() {
         let why = if auth.is_enabled() {
-            "the namespace has no users; name some with --users"
+            "the namespace has no users; name some (--users)"
         } else {
             "they count by user, and authentication is off"
         };

@@ -145,6 +145,7 @@ pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
             .map(|one| secret(one))
             .collect::<Result<BTreeMap<_, _>, _>>()?,
         if_version: given.if_version,
+        merged_version: 0,
         document: Some(document),
         foreign: None,
     };

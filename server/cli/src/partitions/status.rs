@@ -21,7 +21,14 @@ const GROUP_COLUMNS: [&str; 6] = [
 const WORKER_COLUMNS: [&str; 7] = [
     "worker", "state", "host", "pid", "weight", "assigned", "owned",
 ];
-const PARTITION_COLUMNS: [&str; 5] = ["partition", "state", "owner", "token", "assigned_to"];
+const PARTITION_COLUMNS: [&str; 6] = [
+    "partition",
+    "state",
+    "owner",
+    "token",
+    "assigned_to",
+    "error",
+];
 
 fn worker_row(worker: &WorkerStatus) -> Vec<Value> {
     vec![
@@ -42,6 +49,7 @@ fn partition_row(partition: &PartitionStatus) -> Vec<Value> {
         partition.owner.clone().into(),
         partition.token.into(),
         partition.assigned.clone().into(),
+        partition.error.clone().into(),
     ]
 }
 
@@ -67,8 +75,9 @@ pub(super) async fn run(context: &Context, group: &Group, all: bool) -> Result<(
         return printer.json(&json);
     }
 
-    let mut listed =
-        partitions().filter(|partition| all || partition.state != PartitionState::Owned);
+    let mut listed = partitions().filter(|partition| {
+        all || partition.state != PartitionState::Owned || partition.error.is_some()
+    });
     let limit = if all { usize::MAX } else { MAX_LISTED };
     let rows: Vec<_> = listed.by_ref().take(limit).map(partition_row).collect();
     printer.rows(&GROUP_COLUMNS, vec![summary])?;

@@ -11,7 +11,7 @@ use quorate::kv::RangeOptions;
 use quorate::schedule::JobRun;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_timetable::millis;
-use quorate_timetable::records::Outcome;
+use quorate_timetable::records::{Outcome, RunState};
 use quorate_types::input;
 use serde_json::Value;
 
@@ -82,10 +82,16 @@ const RUN_COLUMNS: [&str; 6] = [
     "error",
 ];
 
-fn run_row(JobRun { scheduled, record }: JobRun) -> Vec<Value> {
+fn run_row(
+    JobRun {
+        scheduled_ms,
+        state,
+        record,
+    }: JobRun,
+) -> Vec<Value> {
     vec![
-        millis(scheduled).into(),
-        record.outcome.map_or("running", Outcome::name).into(),
+        scheduled_ms.into(),
+        state.name().into(),
         record.host.into(),
         record.started.into(),
         record.duration_ms.into(),
@@ -104,7 +110,7 @@ async fn status(context: &Context, name: &str, runs: u32) -> Result<(), Failure>
     // At least one completed run is read.
     status
         .runs
-        .retain(|run| runs > 0 || run.record.outcome.is_none());
+        .retain(|run| runs > 0 || !matches!(run.state, RunState::Done(_)));
     let schedule = status.schedule.as_ref();
     let next = schedule.and_then(|stored| stored.timetable()?.next_after(millis(now)));
     let job = vec![
@@ -138,14 +144,14 @@ async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Resul
     }
     let firing = Box::pin(client.fire_schedule(name, Some(SystemTime::now()), timeout));
     let run = progress::during(|| "waiting for the run".to_owned(), context.call(firing)).await?;
-    let outcome = run.record.outcome;
+    let state = run.state;
     match printer.format() {
         Format::Table => printer.rows(&RUN_COLUMNS, vec![run_row(run)])?,
         Format::Json => printer.json(&object(&RUN_COLUMNS, run_row(run)))?,
     }
-    let cause = match outcome {
-        Some(Outcome::Succeeded) => return Ok(()),
-        Some(Outcome::Interrupted) => "was interrupted",
+    let cause = match state {
+        RunState::Done(Outcome::Succeeded) => return Ok(()),
+        RunState::Done(Outcome::Interrupted) => "was interrupted",
         _ => "failed",
     };
     Err(Failure::new(

@@ -3,21 +3,19 @@
 pub(super) mod graph;
 pub(super) mod top;
 
-use std::collections::HashMap;
 use std::time::Duration;
 
 use clap::Args;
-use quorate_proto::v1::{ServiceKey, TrafficQuery, TrafficResponse};
+use quorate_proto::v1::{TrafficQuery, TrafficResponse};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_traffic::view::{CallProblem, Traffic};
 use serde::Serialize;
 
 use super::admin::{query, service_key};
 use super::output::Printer;
 use super::{Connection, seconds};
 
-/// A listing of services or instances does not wait longer than this for their traffic.
+/// A listing of instances does not wait longer than this for their traffic.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The services and the time to show.
@@ -75,40 +73,17 @@ async fn fetch(connection: &Connection, first: &TrafficQuery) -> Result<TrafficR
     }
 }
 
-/// The traffic for a listing; none if no server responds in time.
-async fn for_listing(connection: &Connection, namespace: &str, service: &str) -> TrafficResponse {
+/// The ids of a service's instances that are ejected for all callers; none if no server responds in time.
+pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<String> {
     let query = TrafficQuery {
-        namespace: namespace.to_owned(),
+        namespace: connection.namespace.clone(),
         service: service.to_owned(),
-        limit: u32::MAX,
         ..TrafficQuery::default()
     };
     let found = tokio::time::timeout(LISTING_TIMEOUT, Box::pin(fetch(connection, &query))).await;
-    found.ok().and_then(Result::ok).unwrap_or_default()
-}
-
-/// The ids of a service's instances that are ejected for all callers.
-pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<String> {
-    let found = for_listing(connection, &connection.namespace, service).await;
+    let found = found.ok().and_then(Result::ok).unwrap_or_default();
     let ejections = found.services.into_iter().flat_map(|one| one.ejections);
     ejections.map(|one| one.id).collect()
-}
-
-/// The services whose calls have a problem, each with that in words. Refusals count only `with_refusals`.
-pub(super) async fn failing(
-    connection: &Connection,
-    namespace: &str,
-    with_refusals: bool,
-) -> HashMap<ServiceKey, String> {
-    let services = Traffic::from(for_listing(connection, namespace, "").await).services;
-    let failing = services.into_iter().filter_map(|one| {
-        let figures = &one.rows.first()?.figures;
-        let is_wanted = with_refusals || figures.problem != Some(CallProblem::Refused);
-        let text = figures.problem_text().filter(|_| is_wanted)?;
-        let (namespace, name) = (one.namespace, one.name);
-        Some((ServiceKey { namespace, name }, text))
-    });
-    failing.collect()
 }
 
 fn print_json(printer: &Printer, document: &impl Serialize) -> Result<(), Failure> {

@@ -40,7 +40,7 @@ fn extension(text: &str, error: &serde_json::Error) -> Option<&'static str> {
     let (before, rest) = text.split_at_checked(at).filter(|_| error.is_syntax())?;
     match rest.as_bytes() {
         [b'/', b'/' | b'*', ..] => Some(
-            "a comment is not valid JSON; remove it, or publish a file that programs parse themselves with --format text",
+            "a comment is not valid JSON; remove it, or publish a file that programs parse themselves as text (--format text)",
         ),
         [b'}' | b']', ..] if before.trim_end().ends_with(',') => {
             Some("a trailing comma is not valid JSON; remove the comma before the closing bracket")

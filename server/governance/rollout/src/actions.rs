@@ -46,7 +46,7 @@ pub fn start(
         if (&old.route, &old.subset) != (&settings.route, &settings.subset) || first < *percent {
             return Err(rejected(format!(
                 "the previous rollout of {service} still gives {percent}% of route {} to {}; first write that result \
-                 into the policy's subsets or weights, or undo it with 'quorate policy apply --force'",
+                 into the policy's subsets or weights, or use the policy's own weights again ('quorate policy apply --force')",
                 old.route, old.subset
             )));
         }

@@ -14,6 +14,7 @@
 //! - `evidence`, `ejection`: who fails for many callers, and the list of ejected instances; `quota`: fleet limits;
 //! - `query`: a query's rows; `gather`: one response from many replicas; [`view`], [`dot`]: JSON and Graphviz;
 //! - `shares`: the callers' and the providers' counts of the same calls; [`success`]: the share of calls that succeed;
+//! - `verdict`: which rows have a problem;
 //! - `notable`: the failing and busiest edges of a large graph; `remote`: the calls to other regions.
 
 mod collector;
@@ -42,6 +43,7 @@ mod sums;
 mod tests;
 mod timing;
 mod totals;
+mod verdict;
 pub mod view;
 
 pub use collector::{Collector, NodeState, Session, Source};

@@ -269,11 +269,10 @@ impl Query {
             // A rate must not count the time before this replica began, and must count all of a wide first frame.
             let began = graph.slot_of(key).map_or(from, |slot| slot.complete_since);
             let first = frames.first().map_or(to, |frame| frame.wire.from_ms);
-            let earlier = service
-                .history
-                .frames
-                .iter()
-                .take_while(|one| is_ungrouped(&self.wire) && !is_in_period(one));
+            // Evidence has its own baseline, unless it is a total.
+            let needs_usual = is_ungrouped(&self.wire) || !self.wire.trusted_only;
+            let earlier = service.history.frames.iter();
+            let earlier = earlier.take_while(|frame| needs_usual && !is_in_period(frame));
             let stride = earlier.clone().count().div_ceil(USUAL_FRAMES).max(1);
             selected.services.push(Selection {
                 earlier: earlier.step_by(stride).cloned().collect(),
@@ -486,9 +485,14 @@ impl Selection {
         }
         if let Some(total) = statistics.rows.first_mut().filter(|_| has_success) {
             success::join(total, &all_served);
-            let now = success::of_row(total);
-            let is_low = success::share(now).is_some_and(|share| share <= success::DROP);
-            total.usual_success = is_low.then(|| success_in(&self.earlier, query));
+            total.usual_success = success::is_low(total).then(|| success_in(&self.earlier, query));
+        } else if !query.trusted_only && statistics.rows.iter().any(success::is_low) {
+            // One caller or instance may always do worse than the whole service.
+            let [now, usual] =
+                [&self.frames, &self.earlier].map(|frames| success_in(frames, query));
+            for row in &mut statistics.rows {
+                row.usual_success = success::is_abnormal(now, usual).then_some(usual);
+            }
         }
         statistics
             .served

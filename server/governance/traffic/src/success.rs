@@ -84,6 +84,11 @@ fn not_found(counts: &TrafficCounts) -> u64 {
     with(404).saturating_add(with(5))
 }
 
+/// A row's responses with 404 or `NOT_FOUND`.
+pub(crate) fn misses(row: &TrafficRow) -> u64 {
+    row.counts.as_ref().map_or(0, not_found).max(row.not_found)
+}
+
 /// Joins the callers' and the instances' counts of one time. A call that both may have counted is counted once.
 pub(crate) fn of_both(called: &TrafficCounts, served: &TrafficCounts) -> TrafficSuccess {
     let (called, served) = (of(called), of(served));
@@ -112,12 +117,8 @@ pub(crate) fn is_near_zero(row: &TrafficRow) -> bool {
     let now = of_row(row);
     let has_never_succeeded =
         succeeded(now) == 0 && row.usual_success.is_some_and(|usual| succeeded(usual) == 0);
-    let misses = match has_never_succeeded {
-        true => 0,
-        false => row.counts.as_ref().map_or(0, not_found).max(row.not_found),
-    };
     let calls = [
-        misses,
+        if has_never_succeeded { 0 } else { misses(row) },
         row.limited.min(now.overloaded),
         reconcile(row).denied_as_ok,
     ]
@@ -129,9 +130,24 @@ pub(crate) fn is_near_zero(row: &TrafficRow) -> bool {
 /// The usual share, if that of a service's total has fallen to [`DROP`] of it, on more calls than chance explains.
 #[must_use]
 pub fn dropped_from(total: &TrafficRow) -> Option<TrafficSuccess> {
-    let (now, usual) = (of_row(total), total.usual_success?);
-    let (own, other) = (share(now)?, share(usual)?);
+    (total.usual_success).filter(|usual| has_dropped(of_row(total), *usual))
+}
+
+/// Whether a row's share is low enough to be a drop.
+pub(crate) fn is_low(row: &TrafficRow) -> bool {
+    share(of_row(row)).is_some_and(|share| share <= DROP)
+}
+
+/// Whether a service's history is evidence against its calls: its share has dropped, or has always been 0.
+pub(crate) fn is_abnormal(now: TrafficSuccess, usual: TrafficSuccess) -> bool {
+    has_dropped(now, usual) || (succeeded(now) == 0 && succeeded(usual) == 0)
+}
+
+fn has_dropped(now: TrafficSuccess, usual: TrafficSuccess) -> bool {
+    let (Some(own), Some(other)) = (share(now), share(usual)) else {
+        return false;
+    };
     // A share's variance is at most a quarter for each call.
     let error = (0.25 / now.calls as f64 + 0.25 / usual.calls as f64).sqrt();
-    (own <= DROP * other && other - own >= DEVIATIONS * error).then_some(usual)
+    own <= DROP * other && other - own >= DEVIATIONS * error
 }

@@ -18,9 +18,8 @@ use crate::remote::RemoteCalls;
 pub use crate::shares::Shares;
 use crate::shares::{Reconciled, reconcile};
 use crate::success;
-
-/// A service or an edge is failing from this error ratio on.
-pub const FAILING_RATIO: f64 = 0.05;
+pub use crate::verdict::{CallProblem, FAILING_RATIO};
+use crate::verdict::{Verdict, judge};
 
 /// Between the namespace and the name in a page's `next`, as in the list of services.
 pub const SEPARATOR: char = '~';
@@ -94,6 +93,9 @@ pub struct Row {
     /// The sum of the series over the limit.
     #[serde(skip_serializing_if = "Not::not")]
     pub overflow: bool,
+    /// Whether the row is of an instance that does worse than the others.
+    #[serde(skip)]
+    pub is_outlier: bool,
     /// Sessions that subscribe now; 0 in rows by route, subset or instance.
     pub subscribers: u32,
     #[serde(flatten)]
@@ -134,19 +136,8 @@ pub struct Trace {
     pub url: Option<String>,
 }
 
-/// The first of these that applies. `failing`: at least 5% of the calls are errors. `unsuccessful`: fewer than 1% of at
-/// least 20 calls succeed. `refused`: the policy refuses at least 5%. `declining`: the share that succeeds has dropped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum CallProblem {
-    Failing,
-    Unsuccessful,
-    Refused,
-    Declining,
-}
-
 /// Rate, errors, refusals and latency.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, ToSchema)]
 #[schema(as = TrafficFigures)]
 pub struct Figures {
     /// Attempts of every outcome.
@@ -166,7 +157,8 @@ pub struct Figures {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub success_ratio: Option<f64>,
-    /// The `success_ratio` of the hour before, if it has since dropped by a fifth or more. Only in a service's total.
+    /// The `success_ratio` of the hour before, if it has since dropped by a fifth or more. Other rows than a
+    /// service's total have it only if the total has dropped too.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub success_dropped_from: Option<f64>,
@@ -422,8 +414,12 @@ fn rate(calls: u64, from_ms: u64, to_ms: u64) -> f64 {
 fn service(wire: v1::ServiceStatistics, trace_url: &str) -> Service {
     let service = qualified(wire.service.as_ref()).unwrap_or_default();
     let name = wire.service.unwrap_or_default();
-    let rows = with_served(wire.rows, wire.served).into_iter();
-    let rows = rows.map(|one| row(&service, one, wire.from_ms, wire.to_ms, trace_url));
+    let (rows, period) = (
+        with_served(wire.rows, wire.served),
+        (wire.from_ms, wire.to_ms),
+    );
+    let rows = judge(&rows).into_iter().zip(rows);
+    let rows = rows.map(|(verdict, counted)| row(&service, counted, verdict, period, trace_url));
     let refusals = wire.admissions.into_iter().map(|one| Refusal {
         caller: one.caller,
         limit: one.limit,
@@ -485,7 +481,13 @@ fn trace(wire: &v1::TraceSample, template: &str) -> Trace {
     }
 }
 
-fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url: &str) -> Row {
+fn row(
+    service: &str,
+    wire: v1::TrafficRow,
+    verdict: Verdict,
+    (from_ms, to_ms): (u64, u64),
+    trace_url: &str,
+) -> Row {
     let Reconciled {
         refused,
         offered,
@@ -494,17 +496,8 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
     } = reconcile(&wire);
     let now = success::of_row(&wire);
     let dropped_from = success::dropped_from(&wire);
-    let is_unsuccessful = success::is_near_zero(&wire);
     let counts = wire.counts.unwrap_or_default();
     let refusal_ratio = (refused > 0 && offered > 0).then(|| refused as f64 / offered as f64);
-    let is_high = |ratio: f64| ratio >= FAILING_RATIO;
-    let problem = match () {
-        () if counts.error_ratio().is_some_and(is_high) => Some(CallProblem::Failing),
-        () if is_unsuccessful => Some(CallProblem::Unsuccessful),
-        // Refusals among an unknown number of calls count as many.
-        () if refused > 0 && refusal_ratio.is_none_or(is_high) => Some(CallProblem::Refused),
-        () => dropped_from.map(|_| CallProblem::Declining),
-    };
     let millis = |latency: Option<Duration>| Some(latency?.as_micros() as f64 / 1e3);
     let (statuses, traces) = (counts.statuses.iter(), counts.traces.iter());
     Row {
@@ -514,6 +507,7 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
         subset: wire.subset,
         instance: wire.instance,
         overflow: wire.overflow,
+        is_outlier: verdict.is_outlier,
         subscribers: wire.subscribers,
         figures: Figures {
             calls: counts.calls(),
@@ -522,7 +516,7 @@ fn row(service: &str, wire: v1::TrafficRow, from_ms: u64, to_ms: u64, trace_url:
             error_ratio: counts.error_ratio(),
             success_ratio: success::share(now),
             success_dropped_from: dropped_from.and_then(success::share),
-            problem,
+            problem: verdict.problem,
             has_other_losses: now.unsuccessful > counts.errors().saturating_add(counts.overloaded),
             refused,
             refusal_rate: rate(refused, from_ms, to_ms),

@@ -193,8 +193,8 @@ impl Account {
         let (subject, flag) = (&self.subject, resource.name().replace('_', "-"));
         let limit = resource.readable(self.limit(resource).unwrap_or_default());
         let why = format!(
-            "quota of {subject} on {} reached ({limit}); {remedy}, or have root raise it with 'quorate quota set \
-             {subject} --{flag}'",
+            "quota of {subject} on {} reached ({limit}); {remedy}, or have root raise it ('quorate quota set \
+             {subject} --{flag}')",
             resource.noun()
         );
         Error::new(ErrorCode::ResourceExhausted, why)

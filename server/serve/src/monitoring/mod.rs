@@ -20,7 +20,7 @@ use quorate_server_config::Config;
 use quorate_server_node::auth::Auth;
 use quorate_server_node::member::Member;
 use quorate_server_node::peers::PeerLinks;
-use quorate_server_service::browse::partitions::survey::Surveyor;
+use quorate_server_service::browse::survey::Surveyor;
 
 pub(crate) use self::methods::METHODS;
 
@@ -36,7 +36,7 @@ struct Watched {
     may_vote: bool,
     has_grpc_histograms: bool,
     health_checks: Arc<health::Outcomes>,
-    partitions: Arc<Surveyor>,
+    surveyor: Arc<Surveyor>,
 }
 
 /// The paths, for a listener's routes.
@@ -72,7 +72,7 @@ pub(crate) fn router(
                 front_ends,
             },
             health_checks: Arc::default(),
-            partitions: Arc::default(),
+            surveyor: Arc::new(metrics::jobs::surveyor()),
             may_vote: config.role.may_vote(),
             has_grpc_histograms: config.etcd.extensive_metrics || !config.from_etcd,
         })

@@ -2,15 +2,17 @@
 
 use std::time::SystemTime;
 
+use bytes::Bytes;
+use quorate_alert::Problem;
 use quorate_proto::etcdserverpb::range_request::SortOrder;
 use quorate_server_base::service_error::ServiceError;
+use quorate_server_diagnosis::{USUAL_RUNS, schedule_problems};
 use quorate_store::{EtcdError, Store};
 use quorate_timetable::millis;
 use quorate_timetable::records::{
-    DONE, Outcome, REPLICAS, RUNNING, RunRecord, SCHEDULE, StoredSchedule, decode, time_of,
+    DONE, REPLICAS, RUNNING, Run, RunState, SCHEDULE, StoredSchedule, UNFINISHED, decode, join,
 };
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use utoipa::ToSchema;
 
 use super::search::{MAX_RECORD_BYTES, Recipe, Search, count, under};
@@ -35,8 +37,8 @@ pub struct JobPage {
 
 /// A job that a schedule or run-once runs.
 #[derive(Serialize, ToSchema)]
-struct Job {
-    name: String,
+pub struct Job {
+    pub name: String,
     /// The start of its keys.
     state_prefix: String,
     /// The job's cron expression or period; null if another scheduler starts it through run-once.
@@ -46,12 +48,16 @@ struct Job {
     #[schema(required)]
     zone: Option<String>,
     /// The live replicas of its schedule, including those that stand by with another one.
-    replicas: i64,
+    pub replicas: u64,
     /// The next scheduled time in Unix milliseconds, by the server's clock. It runs only if there is a replica.
     #[schema(required)]
     next_at_ms: Option<i64>,
-    /// The runs in progress, and then the completed ones, each newest first.
+    /// How long its oldest run in progress has lasted; 0 without one.
+    pub running_ms: u64,
+    /// The runs in progress, the unfinished and requested ones, and the completed ones, each newest first.
     runs: Vec<JobRun>,
+    /// Outages first.
+    pub problems: Vec<Problem>,
 }
 
 /// A run of a job. SDKs of release 0.4.0 record no host, start or duration.
@@ -59,7 +65,8 @@ struct Job {
 struct JobRun {
     /// The scheduled time, in Unix milliseconds.
     scheduled_at_ms: i64,
-    /// `running`, `succeeded`, `failed`, or `interrupted` if it was cut off and is not repeated.
+    /// `requested`, `running`, `succeeded` or `failed`. A run that was cut off is `unfinished` until a replica takes it
+    /// over, and `interrupted` if it is not repeated.
     outcome: &'static str,
     /// The name of the host that runs it, or has run it.
     #[schema(required)]
@@ -96,65 +103,86 @@ impl Service {
     }
 }
 
-fn describe(store: &Store, name: &str, most_runs: usize) -> Result<Job, EtcdError> {
-    let state_prefix = Recipe::Job.state_prefix(name);
+pub(super) fn describe(store: &Store, name: &str, most_runs: usize) -> Result<Job, EtcdError> {
+    let (state_prefix, now_ms) = (Recipe::Job.state_prefix(name), millis(SystemTime::now()));
     let key = |part: &str| format!("{state_prefix}{part}");
-    let mut runs = newest(store, key(RUNNING), most_runs, "running")?;
-    // Release 0.4.0 records only successes, without an outcome.
-    let done = newest(store, key(DONE), most_runs, Outcome::Succeeded.name())?;
-    // A run may have ended between the reads.
-    runs.retain(|run| {
-        done.iter()
-            .all(|ended| ended.scheduled_at_ms != run.scheduled_at_ms)
-    });
-    runs.extend(done);
-    runs.truncate(most_runs);
-    let stored: Option<StoredSchedule> = read(store, key(SCHEDULE).as_bytes())?;
+    // In this order, a run that ends between the reads is in at least one of them.
+    let [running, unfinished, done] = [RUNNING, UNFINISHED, DONE]
+        .map(|part| newest(store, &state_prefix, part, most_runs.max(USUAL_RUNS)));
+    let runs = join([running?, unfinished?, done?]);
+    let stored: Option<StoredSchedule> = decode(&record(store, key(SCHEDULE).as_bytes())?);
+    let replicas = count(store, under(key(REPLICAS)))?.unsigned_abs();
+    let problems = schedule_problems(stored.as_ref(), replicas, &runs, now_ms);
     let timetable = stored.as_ref().and_then(StoredSchedule::timetable);
     let (schedule, zone) = stored.map(|stored| (stored.when, stored.zone)).unzip();
+    let running = runs.iter().filter(|run| run.state == RunState::Running);
+    let started = running.filter_map(|run| run.record.started).min();
     Ok(Job {
         name: name.to_owned(),
         schedule,
         zone,
-        replicas: count(store, under(key(REPLICAS)))?,
-        next_at_ms: timetable.and_then(|times| times.next_after(millis(SystemTime::now()))),
-        runs,
+        replicas,
+        next_at_ms: timetable.and_then(|times| times.next_after(now_ms)),
+        running_ms: started.map_or(0, |started| {
+            now_ms.saturating_sub(started).max(0).unsigned_abs()
+        }),
+        runs: runs.into_iter().take(most_runs).map(JobRun::from).collect(),
+        problems,
         state_prefix,
     })
 }
 
-/// The last runs in a directory. `outcome` is for the records that have none.
+/// The last runs in one of a job's directories.
 fn newest(
     store: &Store,
-    directory: String,
+    prefix: &str,
+    directory: &str,
     most: usize,
-    outcome: &'static str,
-) -> Result<Vec<JobRun>, EtcdError> {
-    let mut range = under(directory);
+) -> Result<Vec<Run>, EtcdError> {
+    let mut range = under(format!("{prefix}{directory}"));
     (range.keys_only, range.limit) = (true, most as i64);
     range.set_sort_order(SortOrder::Descend);
     let mut runs = Vec::new();
     for kv in store.range(&range)?.kvs {
-        let Some(scheduled_at_ms) = time_of(&kv.key) else {
-            continue;
-        };
-        let record: RunRecord = read(store, &kv.key)?.unwrap_or_default();
-        runs.push(JobRun {
-            scheduled_at_ms,
-            outcome: record.outcome.map_or(outcome, Outcome::name),
-            host: record.host,
-            started_at_ms: record.started,
-            duration_ms: record.duration_ms,
-            error: record.error,
-        });
+        if let Some(current) = store.key_at(&kv.key, 0)? {
+            runs.extend(Run::read(directory, &kv.key, &bounded(current.value)));
+        }
     }
     Ok(runs)
 }
 
-/// Values are read one at a time, because a user can store anything in a job's keys.
-fn read<T: DeserializeOwned>(store: &Store, key: &[u8]) -> Result<Option<T>, EtcdError> {
-    let kv = store
+impl From<Run> for JobRun {
+    fn from(
+        Run {
+            scheduled_ms,
+            state,
+            record,
+        }: Run,
+    ) -> Self {
+        Self {
+            scheduled_at_ms: scheduled_ms,
+            outcome: state.name(),
+            host: record.host,
+            started_at_ms: record.started,
+            duration_ms: record.duration_ms,
+            error: record.error,
+        }
+    }
+}
+
+/// A key's value; empty if there is none.
+pub(super) fn record(store: &Store, key: &[u8]) -> Result<Bytes, EtcdError> {
+    Ok(store
         .key_at(key, 0)?
-        .filter(|kv| kv.value.len() <= MAX_RECORD_BYTES);
-    Ok(kv.and_then(|kv| decode(&kv.value)))
+        .map(|kv| bounded(kv.value))
+        .unwrap_or_default())
+}
+
+/// A user can store anything in a job's keys, so values are read one at a time, and a long one counts as empty.
+fn bounded(value: Bytes) -> Bytes {
+    if value.len() <= MAX_RECORD_BYTES {
+        value
+    } else {
+        Bytes::new()
+    }
 }

@@ -32,14 +32,14 @@ pub struct KeysChanged {
 }
 
 /// One write, in a transaction with its condition.
-struct Guarded {
+pub(super) struct Guarded {
     txn: TxnRequest,
     /// The error message if the condition does not hold.
     conflict: String,
 }
 
 impl Guarded {
-    fn new(write: Request) -> Self {
+    pub(super) fn new(write: Request) -> Self {
         let request = Some(write);
         let txn = TxnRequest {
             success: vec![RequestOp { request }],
@@ -67,6 +67,15 @@ impl Guarded {
         };
     }
 
+    /// Requires that no key has one of these prefixes.
+    pub(super) fn if_absent(&mut self, prefixes: [String; 2], conflict: String) {
+        for prefix in prefixes {
+            let (key, range_end) = prefix_range(prefix.into_bytes());
+            self.if_none_added(key, range_end, 0);
+        }
+        self.conflict = conflict;
+    }
+
     /// Requires that no key of a range was created after a revision.
     fn if_none_added(&mut self, key: Vec<u8>, range_end: Vec<u8>, revision: i64) {
         self.txn.compare.push(Compare {
@@ -80,7 +89,7 @@ impl Guarded {
             format!("nothing was deleted, because keys were added after revision {revision}");
     }
 
-    async fn apply(
+    pub(super) async fn apply(
         self,
         member: &Member,
         identity: &Identity,
@@ -194,7 +203,7 @@ impl Service {
     }
 }
 
-fn delete(key: Vec<u8>, range_end: Vec<u8>) -> Request {
+pub(super) fn delete(key: Vec<u8>, range_end: Vec<u8>) -> Request {
     Request::RequestDeleteRange(DeleteRangeRequest {
         key,
         range_end,

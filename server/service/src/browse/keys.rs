@@ -1,4 +1,4 @@
-//! Reads a page of keys and folders, a key, and a key's history.
+//! Reads a page of keys and folders, a key, a key's history, and the keys that were deleted.
 
 use quorate_auth::{Access, Rights};
 use quorate_server_base::bytes_json::{AnyBytes, to_hex};
@@ -109,7 +109,50 @@ pub struct KeyHistory {
     stale: bool,
 }
 
+/// A page of the keys that were deleted since the last compaction.
+#[derive(Serialize, ToSchema)]
+pub struct DeletedKeyPage {
+    /// In byte order.
+    keys: Vec<DeletedKey>,
+    /// Pass it as `after` for the next page; null on the last. A page can be empty and have one.
+    #[schema(required)]
+    next: Option<String>,
+    /// Whether this is the member's own copy, which no quorum has confirmed.
+    stale: bool,
+}
+
+/// A key that no longer exists.
+#[derive(Serialize, ToSchema)]
+struct DeletedKey {
+    key: AnyBytes,
+    /// The revision of its delete.
+    revision: i64,
+}
+
 impl Service {
+    /// For a user who may read any key; shows only those.
+    pub async fn list_deleted_keys(
+        &self,
+        caller: &Caller,
+        prefix: Vec<u8>,
+        start: Vec<u8>,
+        limit: usize,
+    ) -> Result<DeletedKeyPage, ServiceError> {
+        let read = move |store: &Store, visible: &VisibleKeys| {
+            store.deleted_keys(&prefix, &start, limit, visible)
+        };
+        let (page, reading) = self.browse(caller, may_read_some, read).await?;
+        let keys = page.keys.into_iter().map(|(key, revision)| DeletedKey {
+            key: key[..].into(),
+            revision,
+        });
+        Ok(DeletedKeyPage {
+            keys: keys.collect(),
+            next: page.next.as_deref().map(to_hex),
+            stale: reading.stale,
+        })
+    }
+
     /// For a user who may read any key; shows only those.
     pub async fn list_keys(
         &self,

@@ -3,6 +3,7 @@
 //!
 //! These operations return the documents of the HTTP API, which has no gRPC counterpart for them.
 
+mod job_changes;
 pub mod jobs;
 pub mod key_changes;
 pub mod keys;
@@ -11,6 +12,7 @@ pub mod locks;
 pub mod partitions;
 pub mod queues;
 pub mod search;
+pub mod survey;
 pub mod users;
 
 use quorate_auth::{Access, Rights};

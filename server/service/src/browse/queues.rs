@@ -1,6 +1,7 @@
 //! Counts the items of work queues, and lists their dead letters. docs/reference/recipes.md describes their keys.
 
 use bytes::Bytes;
+use quorate_alert::Problem;
 use quorate_auth::Rights;
 use quorate_proto::queue::MAX_ITEMS;
 use quorate_proto::v1;
@@ -8,11 +9,12 @@ use quorate_queue::Record;
 use quorate_server_base::bytes_json::{AnyBytes, to_hex};
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::ServiceError;
-use quorate_store::{Listed, Listing, QueueKeys, Store, VisibleKeys};
+use quorate_server_diagnosis::queue_problems;
+use quorate_store::{EtcdError, Listed, Listing, QueueKeys, Store, VisibleKeys};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::search::{Found, Recipe, Search, may_read_all};
+use super::search::{Recipe, Search, may_read_all};
 use crate::{Caller, Service};
 
 /// A page of work queues.
@@ -31,22 +33,27 @@ pub struct QueuePage {
 
 /// A work queue, with the counts of `quorate queue status`.
 #[derive(Serialize, ToSchema)]
-struct Queue {
-    name: String,
+pub struct Queue {
+    pub name: String,
     /// The start of the keys with its settings, claims and dead letters.
     state_prefix: String,
     /// Items that wait for a consumer.
-    ready: u64,
+    pub ready: u64,
     /// Items that a consumer holds.
-    claimed: u64,
+    pub claimed: u64,
     /// Items that wait for the end of a delay.
-    delayed: u64,
+    pub delayed: u64,
     /// Items that were set aside after their last delivery.
-    dead: u64,
+    pub dead: u64,
     /// Consumers that wait for an item.
-    waiting: u64,
+    pub waiting: u64,
     /// Whether an operator has paused its deliveries.
     paused: bool,
+    /// The longest wait of a ready item, since its put or its return; 0 without one.
+    pub oldest_ready_ms: u64,
+    /// The age of the oldest claim; 0 without one.
+    pub oldest_claim_ms: u64,
+    pub problems: Vec<Problem>,
 }
 
 /// A page of a queue's dead letters.
@@ -91,20 +98,6 @@ impl DeadLetter {
 
 impl Service {
     /// For a user who may read any key; shows the queues whose keys are all readable.
-    async fn find_queues(
-        &self,
-        caller: &Caller,
-        search: Search,
-    ) -> Result<Found<v1::QueueSummary>, ServiceError> {
-        let describe = |store: &Store, name: &str| {
-            let read = |queue: &quorate_queue::Queue<QueueKeys<'_>>| {
-                queue.summary(name, v1::QueueSettings::default())
-            };
-            Ok((store.read_queue(name, now_ms(), read)?.0, 0))
-        };
-        self.search(caller, Recipe::Queue, search, describe).await
-    }
-
     pub async fn list_queues(
         &self,
         caller: &Caller,
@@ -115,7 +108,15 @@ impl Service {
             after: request.after,
             limit: MAX_ITEMS,
         };
-        let found = self.find_queues(caller, search).await?;
+        let summarize = |store: &Store, name: &str| {
+            let read = |queue: &quorate_queue::Queue<QueueKeys<'_>>| {
+                queue.summary(name, v1::QueueSettings::default())
+            };
+            Ok((store.read_queue(name, now_ms(), read)?.0, 0))
+        };
+        let found = self
+            .search(caller, Recipe::Queue, search, summarize)
+            .await?;
         Ok(v1::QueueSummaries {
             queues: found.entries,
             next: found.next,
@@ -128,9 +129,10 @@ impl Service {
         caller: &Caller,
         search: Search,
     ) -> Result<QueuePage, ServiceError> {
-        let found = self.find_queues(caller, search).await?;
+        let describe = |store: &Store, name: &str| Ok((describe(store, name)?, 0));
+        let found = self.search(caller, Recipe::Queue, search, describe).await?;
         Ok(QueuePage {
-            queues: found.entries.into_iter().map(Queue::from).collect(),
+            queues: found.entries,
             next: found.next,
             incomplete: found.incomplete,
             stale: found.stale,
@@ -174,17 +176,25 @@ impl Service {
     }
 }
 
-impl From<v1::QueueSummary> for Queue {
-    fn from(summary: v1::QueueSummary) -> Self {
-        Self {
-            state_prefix: Recipe::Queue.state_prefix(&summary.name),
-            name: summary.name,
-            ready: summary.ready,
-            claimed: summary.claimed,
-            delayed: summary.delayed,
-            dead: summary.dead,
-            waiting: summary.waiting,
-            paused: summary.is_paused,
-        }
-    }
+pub(super) fn describe(store: &Store, name: &str) -> Result<Queue, EtcdError> {
+    let read = |queue: &quorate_queue::Queue<QueueKeys<'_>>| {
+        Ok((
+            queue.summary(name, v1::QueueSettings::default())?,
+            queue.ages()?,
+        ))
+    };
+    let ((summary, (waited, worked)), _) = store.read_queue(name, now_ms(), read)?;
+    Ok(Queue {
+        state_prefix: Recipe::Queue.state_prefix(name),
+        problems: queue_problems(&summary, waited, worked),
+        name: summary.name,
+        ready: summary.ready,
+        claimed: summary.claimed,
+        delayed: summary.delayed,
+        dead: summary.dead,
+        waiting: summary.waiting,
+        paused: summary.is_paused,
+        oldest_ready_ms: waited.as_millis() as u64,
+        oldest_claim_ms: worked.as_millis() as u64,
+    })
 }

@@ -1,17 +1,17 @@
-//! Derives a service's health from the numbers of its instances.
+//! Derives a service's health from the numbers of its instances, its calls and its alerts.
 
 use std::collections::BTreeMap;
 
 use quorate_alert::Problem;
-use quorate_proto::v1::ServiceCapacity;
+use quorate_proto::v1::{Alert, ServiceCapacity};
 use quorate_registry::InstanceState;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// `healthy`: every instance in service is up. `degraded`: some are not up, or are ejected. `down`: none is up
-/// with a weight above 0.
+/// `healthy`: it has no problem. `degraded`: it has one, such as instances that are not up, or calls that fail.
+/// `down`: no instance is up with a weight above 0.
 /// `empty`: none is registered, though the service has subscribers or lost its last instance recently.
-/// `remote`: none is registered in this region, but other regions have some.
+/// `remote`: none is registered in this region, but other regions have some, and it has no problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ServiceHealth {
@@ -58,8 +58,10 @@ pub struct ServiceTotals {
     remote: u32,
     /// The services that have instances up, but none for some or all of their calls.
     unreachable: u32,
-    /// The services that are degraded, down or empty, or have a problem.
+    /// The services that have a problem.
     impaired: u32,
+    /// The services with a problem that is an outage.
+    outages: u32,
     #[serde(flatten)]
     counts: ServiceCounts,
 }
@@ -87,51 +89,88 @@ impl ServiceCounts {
             ..Self::default()
         }
     }
+}
 
-    /// The same with the counts that depend on the policy, and the service's problems.
-    pub(super) fn with_capacity(self, capacity: &ServiceCapacity) -> (Self, Vec<Problem>) {
-        let counts = Self {
+/// The verdict on a service, which every view shows.
+#[derive(Clone)]
+pub struct ServiceVerdict {
+    pub health: ServiceHealth,
+    pub counts: ServiceCounts,
+    /// Outages first.
+    pub problems: Vec<Problem>,
+    /// Whether it has instances up, but none for some or all of its calls.
+    is_unreachable: bool,
+}
+
+/// The evidence on a service beside its instances.
+pub(super) struct Evidence<'a> {
+    /// Whether a program subscribes to it.
+    pub(super) is_wanted: bool,
+    pub(super) call_problems: &'a [Problem],
+    /// One of its firing alerts.
+    pub(super) alert: Option<&'a Alert>,
+}
+
+impl ServiceVerdict {
+    pub(super) fn new(
+        counts: ServiceCounts,
+        capacity: &ServiceCapacity,
+        evidence: &Evidence<'_>,
+    ) -> Self {
+        let counts = ServiceCounts {
             callable: capacity.callable,
             unrouted: capacity.unrouted,
             in_lane: capacity.in_lane,
-            lost: capacity.lost.iter().map(|one| one.count).sum(),
-            ..self
+            lost: capacity.lost.iter().map(|lost| lost.count).sum(),
+            ..counts
         };
-        let mut problems = quorate_alert::problems(capacity, self.out_of_service);
-        problems.retain(|one| !one.outage || counts.health() != ServiceHealth::Remote);
-        (counts, problems)
-    }
-
-    pub(super) fn is_impaired(self, problems: &[Problem]) -> bool {
-        !matches!(
-            self.health(),
-            ServiceHealth::Healthy | ServiceHealth::Remote
-        ) || !problems.is_empty()
-    }
-
-    pub fn health(self) -> ServiceHealth {
-        if self.instances == 0 && self.copies > 0 {
-            ServiceHealth::Remote
-        } else if self.instances == 0 {
-            ServiceHealth::Empty
-        } else if self.up == 0 {
-            ServiceHealth::Down
-        } else if self.ejected > 0
-            || self.up + self.zero_weight + self.out_of_service < self.instances
-        {
-            ServiceHealth::Degraded
-        } else {
-            ServiceHealth::Healthy
+        let mut problems = quorate_alert::problems(capacity, counts.out_of_service);
+        // A service may run in other regions only, or have been stopped on purpose.
+        let is_stopped = !evidence.is_wanted && counts.lost == 0;
+        if counts.instances == 0 && (counts.copies > 0 || is_stopped) {
+            problems.retain(|problem| !problem.outage);
+        }
+        let is_unreachable = counts.up > 0 && problems.iter().any(|problem| problem.outage);
+        problems.extend_from_slice(evidence.call_problems);
+        problems.sort_by_key(|problem| !problem.outage);
+        // An alert's thresholds can be stricter than these rules. Otherwise it only repeats a problem.
+        if let Some(alert) = evidence.alert.filter(|_| problems.is_empty()) {
+            let text = format!("the alert {} is firing: {}", alert.name, alert.summary);
+            let advice = "correct the cause, or the alert's rule in the service's policy";
+            problems.push(Problem::warning("alert_firing", text, advice));
+        }
+        let health = match counts {
+            ServiceCounts {
+                instances: 0,
+                copies: 0,
+                ..
+            } => ServiceHealth::Empty,
+            ServiceCounts {
+                instances: 1..,
+                up: 0,
+                ..
+            } => ServiceHealth::Down,
+            _ if !problems.is_empty() => ServiceHealth::Degraded,
+            ServiceCounts { instances: 0, .. } => ServiceHealth::Remote,
+            _ => ServiceHealth::Healthy,
+        };
+        Self {
+            health,
+            counts,
+            problems,
+            is_unreachable,
         }
     }
 }
 
 impl ServiceTotals {
-    pub(super) fn add(&mut self, service: ServiceCounts, problems: &[Problem]) {
-        self.unreachable += u32::from(service.up > 0 && problems.iter().any(|one| one.outage));
-        self.impaired += u32::from(service.is_impaired(problems));
+    pub(super) fn add(&mut self, verdict: &ServiceVerdict) {
+        let service = verdict.counts;
+        self.unreachable += u32::from(verdict.is_unreachable);
+        self.impaired += u32::from(!verdict.problems.is_empty());
+        self.outages += u32::from(verdict.problems.iter().any(|problem| problem.outage));
         self.services += 1;
-        *match service.health() {
+        *match verdict.health {
             ServiceHealth::Healthy => &mut self.healthy,
             ServiceHealth::Degraded => &mut self.degraded,
             ServiceHealth::Down => &mut self.down,

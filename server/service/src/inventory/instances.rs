@@ -3,18 +3,21 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use futures::future::{join, join_all};
-use quorate_alert::Problem;
+use futures::future::{join_all, join3};
 use quorate_auth::ServiceRight::Discover;
 use quorate_proto::v1;
 use quorate_registry::{InstancePage, InstanceQuery, InstanceState, Registry};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_diagnosis::call_problems;
+use quorate_traffic::{RemoteCalls, view};
 use quorate_types::{Error, ErrorCode, ServiceKey, origin, worker};
 use tokio::time::timeout;
 
-use super::{ServiceCounts, TRAFFIC_TIMEOUT};
+use super::health::Evidence;
+use super::{ServiceCounts, ServiceVerdict, TRAFFIC_TIMEOUT};
 use crate::admin::Admin;
+use crate::alerts::firing_by_service;
 use crate::{Caller, Service};
 
 /// Timeout for each member's part of a response. Late parts are left out.
@@ -22,13 +25,13 @@ const MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub struct InstanceListing {
     pub page: InstancePage,
-    pub counts: ServiceCounts,
-    pub problems: Vec<Problem>,
+    pub verdict: ServiceVerdict,
     /// Both by instance id.
     pub ejections: HashMap<String, v1::FleetEjection>,
     pub probe_failures: HashMap<String, v1::ProbeFailure>,
     /// The whole service's traffic, grouped by instance.
-    pub traffic: Option<v1::TrafficResponse>,
+    pub traffic: Vec<view::Row>,
+    pub remote: Vec<RemoteCalls>,
 }
 
 impl Service {
@@ -66,26 +69,45 @@ impl Service {
             probers.insert(one.owner_member_id);
             probes.probed.push(one.instance.id.clone());
         }
-        let by_instance = v1::TrafficQuery {
-            namespace: key.namespace().to_owned(),
-            service: key.name().to_owned(),
-            by_instance: true,
-            served: true,
-            ..Default::default()
+        let traffic = async |by_instance| {
+            let query = v1::TrafficQuery {
+                namespace: key.namespace().to_owned(),
+                service: key.name().to_owned(),
+                by_instance,
+                served: by_instance,
+                ..Default::default()
+            };
+            let response = timeout(
+                TRAFFIC_TIMEOUT,
+                Box::pin(admin.member.traffic().query(query)),
+            )
+            .await;
+            response.ok().and_then(Result::ok).unwrap_or_default()
         };
-        let traffic = timeout(TRAFFIC_TIMEOUT, admin.member.traffic().query(by_instance));
-        let (failures, traffic) = join(inspect(admin, probers, &probes), traffic).await;
+        let (failures, total, traffic) = join3(
+            inspect(admin, probers, &probes),
+            traffic(false),
+            traffic(true),
+        )
+        .await;
+        let remote = RemoteCalls::of(&traffic);
+        let (total, traffic) = (rows_with_calls(total).pop(), rows_with_calls(traffic));
         let failures = failures.into_iter();
         let ejections = ejections.into_iter().map(|one| (one.id.clone(), one));
-        let (counts, problems) =
-            ServiceCounts::of_states(&page.states, &copies).with_capacity(&page.capacity);
+        let alerts = firing_by_service(&admin.member.catalog());
+        let evidence = Evidence {
+            is_wanted: true,
+            call_problems: &call_problems(total.as_ref().map(|row| &row.figures), &traffic),
+            alert: alerts.get(key),
+        };
+        let counts = ServiceCounts::of_states(&page.states, &copies);
         Ok(InstanceListing {
-            counts,
-            problems,
+            verdict: ServiceVerdict::new(counts, &page.capacity, &evidence),
             page,
             ejections: ejections.collect(),
             probe_failures: failures.flat_map(|one| one.probe_failures).collect(),
-            traffic: traffic.ok().and_then(Result::ok),
+            traffic,
+            remote,
         })
     }
 
@@ -122,6 +144,12 @@ impl Service {
         user.require(key, Discover).map_err(from_error)?;
         Ok(admin)
     }
+}
+
+fn rows_with_calls(response: v1::TrafficResponse) -> Vec<view::Row> {
+    let services = view::Traffic::from(response).services.into_iter();
+    let rows = services.flat_map(|service| service.rows);
+    rows.filter(|row| row.figures.has_calls()).collect()
 }
 
 fn states_of_copies(

@@ -12,7 +12,7 @@ mod services;
 use std::time::Duration;
 
 pub use self::documents::DocumentEvent;
-pub use self::health::{ServiceCounts, ServiceHealth, ServiceTotals};
+pub use self::health::{ServiceCounts, ServiceHealth, ServiceTotals, ServiceVerdict};
 pub use self::instances::InstanceListing;
 pub(super) use self::services::Census;
 pub use self::services::{ListedService, ServiceFilter};

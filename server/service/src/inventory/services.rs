@@ -1,21 +1,22 @@
 //! Lists the services with their health and traffic, searched and filtered.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{StreamExt, stream};
-use quorate_alert::Problem;
 use quorate_proto::{convert, v1};
 use quorate_registry::Registry;
 use quorate_server_base::service_error::{ServiceError, from_error};
-use quorate_server_node::member::traffic::Traffic;
 use quorate_traffic::name_matches;
+use quorate_traffic::view::Figures;
 use quorate_types::{Error, ServiceKey};
 
-use super::{
-    ServiceCounts, ServiceHealth, ServiceTotals, TRAFFIC_QUERIES_IN_FLIGHT, TRAFFIC_TIMEOUT,
-};
+use super::health::Evidence;
+use super::{ServiceCounts, ServiceHealth, ServiceTotals, ServiceVerdict, TRAFFIC_TIMEOUT};
+use crate::admin::Admin;
+use crate::alerts::firing_by_service;
 use crate::registry_admission::ALL_NAMESPACES;
+use crate::top::Ranking;
 use crate::{Caller, Service};
 
 /// The services that are read before the thread serves other requests again.
@@ -23,8 +24,26 @@ const BATCH: u32 = 1_000;
 /// All callers share one census for this long.
 const CENSUS_MAX_AGE: Duration = Duration::from_millis(500);
 
-/// The counts and problems of all services, by name.
-pub(crate) type Census = Result<Vec<(ServiceKey, ServiceCounts, Vec<Problem>)>, Error>;
+/// The verdicts on all services.
+pub(crate) struct Census {
+    /// Sorted by name.
+    pub(crate) services: Result<Vec<(ServiceKey, ServiceVerdict)>, Error>,
+    /// `None` if the traffic statistics were late.
+    pub(crate) ranking: Option<Arc<Ranking>>,
+}
+
+impl Admin {
+    pub(crate) async fn census(&self, max_age: Duration) -> Result<Arc<Census>, ServiceError> {
+        let ranking = self.ranking_within(TRAFFIC_TIMEOUT).await;
+        let (registry, member) = (self.registry.clone(), self.member.clone());
+        let census = async move {
+            let alerts = firing_by_service(&member.catalog());
+            let services = judge_all(&registry, ranking.as_deref(), &alerts).await;
+            Census { services, ranking }
+        };
+        self.census.get(max_age, Box::pin(census)).await
+    }
+}
 
 /// Which services to list.
 pub struct ServiceFilter {
@@ -34,7 +53,7 @@ pub struct ServiceFilter {
     pub search: String,
     /// Empty for any.
     pub health: &'static [ServiceHealth],
-    /// Only those that are not healthy, or have a problem.
+    /// Only those that have a problem.
     pub impaired: bool,
     pub after: Option<v1::ServiceKey>,
     pub limit: usize,
@@ -42,9 +61,8 @@ pub struct ServiceFilter {
 
 pub struct ListedService {
     pub key: ServiceKey,
-    pub counts: ServiceCounts,
-    pub problems: Vec<Problem>,
-    pub traffic: Option<v1::TrafficResponse>,
+    pub verdict: ServiceVerdict,
+    pub traffic: Option<Figures>,
 }
 
 #[derive(Default)]
@@ -66,7 +84,7 @@ impl Service {
         caller: &Caller,
         filter: &ServiceFilter,
     ) -> Result<ServiceListing, ServiceError> {
-        let traffic = self.admit_anyone(caller)?.traffic();
+        self.admit_anyone(caller)?;
         let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
         let scope = match &*filter.namespace {
             ALL_NAMESPACES => None,
@@ -82,11 +100,8 @@ impl Service {
             ..ServiceListing::default()
         };
         let sees_all = !user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
-        let census = Box::pin(take_census(admin.registry.clone()));
-        let census = admin.census.get(CENSUS_MAX_AGE, census).await?;
-        let census = (*census)
-            .as_ref()
-            .map_err(|error| from_error(error.clone()))?;
+        let census = admin.census(CENSUS_MAX_AGE).await?;
+        let services = (census.services.as_ref()).map_err(|error| from_error(error.clone()))?;
         let has_words = |key: &ServiceKey| {
             filter.search.is_empty()
                 || name_matches(
@@ -94,8 +109,8 @@ impl Service {
                     &filter.search,
                 )
         };
-        for batch in census.chunks(BATCH as usize) {
-            for (key, counts, problems) in batch {
+        for batch in services.chunks(BATCH as usize) {
+            for (key, verdict) in batch {
                 if !sees_all && !user.may_discover(Some(&key.into())) {
                     continue;
                 }
@@ -108,23 +123,21 @@ impl Service {
                 {
                     continue;
                 }
-                listing.totals.add(*counts, problems);
+                listing.totals.add(verdict);
                 let has_health =
-                    filter.health.is_empty() || filter.health.contains(&counts.health());
+                    filter.health.is_empty() || filter.health.contains(&verdict.health);
                 if has_health
-                    && (!filter.impaired || counts.is_impaired(problems))
+                    && (!filter.impaired || !verdict.problems.is_empty())
                     && has_words(key)
                 {
                     listing.matching += 1;
                     if after.as_ref().is_none_or(|after| key > after) {
-                        listing.push(key, *counts, problems, filter.limit);
+                        listing.push(key, verdict, census.ranking.as_deref(), filter.limit);
                     }
                 }
             }
             tokio::task::yield_now().await;
         }
-        let adding = add_traffic(traffic, &mut listing.services);
-        drop(tokio::time::timeout(TRAFFIC_TIMEOUT, adding).await);
         Ok(listing)
     }
 }
@@ -133,24 +146,27 @@ impl ServiceListing {
     fn push(
         &mut self,
         key: &ServiceKey,
-        counts: ServiceCounts,
-        problems: &[Problem],
+        verdict: &ServiceVerdict,
+        ranking: Option<&Ranking>,
         limit: usize,
     ) {
         self.more = self.services.len() >= limit;
         if !self.more {
             self.services.push(ListedService {
                 key: key.clone(),
-                counts,
-                problems: problems.to_vec(),
-                traffic: None,
+                verdict: verdict.clone(),
+                traffic: ranking.and_then(|ranking| Some(ranking.calls.get(key)?.total.clone())),
             });
         }
     }
 }
 
 /// Reads the counts of all services, from the data nodes if need be.
-async fn take_census(registry: Registry) -> Census {
+async fn judge_all(
+    registry: &Registry,
+    ranking: Option<&Ranking>,
+    alerts: &HashMap<ServiceKey, v1::Alert>,
+) -> Result<Vec<(ServiceKey, ServiceVerdict)>, Error> {
     let mut request = v1::ListServicesRequest {
         namespace: ALL_NAMESPACES.to_owned(),
         limit: BATCH,
@@ -179,8 +195,13 @@ async fn take_census(registry: Registry) -> Census {
                 copies: summary.copies,
                 ..ServiceCounts::default()
             };
-            let (counts, problems) = counts.with_capacity(&capacity);
-            services.push((key, counts, problems));
+            let calls = ranking.and_then(|ranking| ranking.calls.get(&key));
+            let evidence = Evidence {
+                is_wanted: summary.subscribers > 0,
+                call_problems: calls.map_or(&[], |calls| &calls.problems),
+                alert: alerts.get(&key),
+            };
+            services.push((key, ServiceVerdict::new(counts, &capacity, &evidence)));
         }
         request.after = batch.services.last().and_then(|last| last.service.clone());
         if !batch.more || request.after.is_none() {
@@ -188,23 +209,4 @@ async fn take_census(registry: Registry) -> Census {
         }
         tokio::task::yield_now().await;
     }
-}
-
-/// The services stay valid if this is cancelled.
-async fn add_traffic(traffic: &Traffic, services: &mut [ListedService]) {
-    let mut queries = Vec::new();
-    for one in services {
-        queries.push(async move {
-            let query = v1::TrafficQuery {
-                namespace: one.key.namespace().to_owned(),
-                service: one.key.name().to_owned(),
-                ..Default::default()
-            };
-            one.traffic = traffic.query(query).await.ok();
-        });
-    }
-    stream::iter(queries)
-        .buffer_unordered(TRAFFIC_QUERIES_IN_FLIGHT)
-        .collect::<()>()
-        .await;
 }

@@ -182,6 +182,9 @@ impl<K: KeysMut> Queue<K> {
             Place::Delayed(due) => Some(*due),
             _ => None,
         };
+        let is_timed =
+            matches!(to, Place::Ready | Place::Claimed) && record.header.put != Some(self.now_ms);
+        record.header.since = is_timed.then_some(self.now_ms);
         let (key, index) = (
             self.record_key(&record.id, to),
             self.index_key(&record.id, to),

@@ -1,9 +1,11 @@
 //! Reads of a queue: its counts, its items, and whether a waiting consumer's turn has come.
 
+use std::time::Duration;
+
 use quorate_proto::v1::list_queue_items_request::State;
 use quorate_proto::v1::{QueueItems, QueueSettings, QueueSummary};
 
-use crate::layout::{DEAD, DUE, EXPIRY, LEASED_DELAYS, OWNERS, PAUSED, READY, WAITERS};
+use crate::layout::{CLAIMED, DEAD, DUE, EXPIRY, LEASED_DELAYS, OWNERS, PAUSED, READY, WAITERS};
 use crate::places::{Located, Place};
 use crate::{Found, Keys, Queue, Stated};
 
@@ -61,6 +63,33 @@ impl<K: Keys> Queue<K> {
             is_paused: self.has(PAUSED)?,
             settings: Some(settings.in_effect()),
         })
+    }
+
+    /// The longest wait of a ready item, and the age of the oldest claim. The items of the inbox have no age.
+    ///
+    /// # Errors
+    /// A read has failed.
+    pub fn ages(&self) -> Result<(Duration, Duration), K::Error> {
+        let age = |since: u64| Duration::from_millis(self.now_ms.saturating_sub(since));
+        let oldest = |directory: &str, place: Place| {
+            let found = self.keys.oldest(&self.layout.directory(directory), 1)?;
+            let id = found
+                .first()
+                .map(|(key, _)| self.layout.name_in(directory, key));
+            let record = id.map(|id| self.read(id, &place)).transpose()?.flatten();
+            let since = record.and_then(|record| record.header.since.or(record.header.put));
+            Ok(since.map_or(Duration::ZERO, age))
+        };
+        // Without a consumer, no sweep returns the items whose delay or claim has ended.
+        let due = self.keys.first(&self.layout.directory(DUE), 1, i64::MAX)?;
+        let due = due
+            .first()
+            .map(|(key, _)| age(self.layout.time_in(DUE, key).0));
+        let mut waited = oldest(READY, Place::Ready)?.max(due.unwrap_or_default());
+        if self.count(OWNERS)? == 0 {
+            waited = waited.max(oldest(CLAIMED, Place::Claimed)?);
+        }
+        Ok((waited, oldest(OWNERS, Place::Claimed)?))
     }
 
     /// A page of the items in one state. `after` is the `next` of the previous page: a directory's index, and a key.

@@ -34,6 +34,9 @@ pub(crate) struct Header {
     /// The end of its delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) due: Option<u64>,
+    /// The time at which it became ready or was claimed, unless that is the time of the put.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) since: Option<u64>,
     /// The item's last claim, until that claim's consumer has finished it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) claim: Option<Claim>,

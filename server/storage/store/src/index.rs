@@ -158,6 +158,24 @@ impl Index {
         seen.filter(move |&(_, revision)| revision <= up_to)
     }
 
+    /// The keys of `range` that may have changed after `compacted`. One that was deleted after that, and does not exist
+    /// at `at`, has the revision of its delete.
+    pub(crate) fn deletions(
+        &self,
+        range: KeyRange,
+        compacted: i64,
+        at: i64,
+    ) -> impl Iterator<Item = (&[u8], Option<i64>)> {
+        let entries = (self.root).entries(range, false, move |summary| summary.changed > compacted);
+        entries.map(move |entry| {
+            let (history, end) = (&entry.history, entry.history.up_to(at));
+            let last = history.revisions(end.saturating_sub(1)..end).next();
+            let deleted =
+                last.filter(|last| last.main > compacted && history.seen_at(at).is_none());
+            (&*entry.key, deleted.map(|revision| revision.main))
+        })
+    }
+
     /// The newest `limit` changes of a key up to revision `last` that survive a compaction, newest first.
     pub(crate) fn newest_changes(
         &self,

@@ -79,7 +79,8 @@ pub use apply::{AppliedMark, ApplyBatch, CommandWithTime, Outcome, Reply};
 pub use auth_feed::AuthFeed;
 pub use authorize::changes_rights;
 pub use browse::{
-    Contender, KeyHistory, KeyVersion, Listed, Listing, ListingPage, Lock, VisibleKeys, prefix_end,
+    Contender, DeletedKeys, KeyHistory, KeyVersion, Listed, Listing, ListingPage, Lock,
+    VisibleKeys, prefix_end,
 };
 pub use catalog::Catalog;
 pub use clock::{Clock, MonotonicClock};

@@ -245,6 +245,7 @@ const RULES: &[(&str, Rule)] = &[
     ("finishSso", Rule::Anyone),
     ("getMe", Rule::User),
     ("getCluster", Rule::User),
+    ("listProblems", Rule::User),
     ("getSlots", Rule::User),
     ("getLease", Rule::User),
     ("listConfigs", Rule::User),

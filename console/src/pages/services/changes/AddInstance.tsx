@@ -2,6 +2,7 @@
 
 import { type ChangeEvent, useState } from 'react';
 import { api, call } from '../../../api';
+import { splitName } from '../../../lib/names';
 import { Field } from '../../../ui';
 import type { ServiceKey } from '../model';
 import { ConfirmChange } from './ConfirmChange';
@@ -22,9 +23,12 @@ export function AddInstance({ service, onClose }: { service: ServiceKey; onClose
   const metadata = parseLabels(form.metadata);
   // The server reads a pasted URL as its address, and so must the default ID.
   const id = typed('id') || typed('address').replace(/^\w+:\/\/|\/$/g, '');
+  const [namespace, name] = service.name
+    ? [service.namespace, service.name]
+    : splitName(typed('name'), typed('namespace'));
   const input = {
-    namespace: typed('namespace'),
-    path: { service: typed('name'), instance: id },
+    namespace,
+    path: { service: name, instance: id },
     body: {
       instance: {
         address: typed('address'),
@@ -41,8 +45,8 @@ export function AddInstance({ service, onClose }: { service: ServiceKey; onClose
       title="Add persistent instance"
       confirm="Add"
       ifMatching="This replaces the registered instance with the same ID, including its probe, weight and metadata."
-      done={`Added ${id}`}
-      input={typed('name') && typed('address') && id && metadata ? input : undefined}
+      done={`Added ${id} to ${namespace}/${name}`}
+      input={name && typed('address') && id && metadata ? input : undefined}
       send={({ namespace, path, body }, options) =>
         call(
           api.PUT('/v1/services/{service}/persistent/{instance}', {
@@ -57,7 +61,7 @@ export function AddInstance({ service, onClose }: { service: ServiceKey; onClose
       <div className="services-fields">
         {!service.name && (
           <>
-            <Field label="Service">
+            <Field label="Service" hint="NAME or NAMESPACE/NAME">
               <input {...bound('name')} />
             </Field>
             <Field label="Namespace">

@@ -9,7 +9,9 @@ use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::{AnyBytes, from_hex};
 use quorate_server_service::Service;
 use quorate_server_service::browse::key_changes::KeysChanged;
-use quorate_server_service::browse::keys::{KeyHistory, KeyPage, KeyValue, Listing};
+use quorate_server_service::browse::keys::{
+    DeletedKeyPage, KeyHistory, KeyPage, KeyValue, Listing,
+};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouterExt;
@@ -26,6 +28,7 @@ pub(super) fn routes() -> Routes<Service> {
         routes!(list_keys, delete_keys),
         routes!(get_key, put_key, delete_key).layer(DefaultBodyLimit::max(MAX_BODY)),
         routes!(get_key_history),
+        routes!(list_deleted_keys),
     ]
 }
 
@@ -226,6 +229,37 @@ async fn get_key_history(
     let before = after(&query.after, i64::MAX, |text| text.parse().ok().map(signed))?;
     let limit = page::size(query.limit);
     respond(|| service.key_history(&caller, &key, before, limit)).await
+}
+
+#[derive(Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct Deletions {
+    /// The start of the keys; empty for all.
+    prefix: String,
+    /// The prefix in hexadecimal, for any bytes.
+    prefix_hex: String,
+    /// The most keys, up to 200.
+    #[serde(deserialize_with = "fields::count")]
+    #[param(default = 50)]
+    limit: u32,
+    /// `next` of the previous page.
+    after: String,
+}
+
+/// Lists the keys that were deleted since the last compaction.
+///
+/// Shows only the keys that the user may read. A page ends after 50,000 keys, deleted or not.
+#[utoipa::path(get, path = "/v1/keys/deleted", params(Deletions), responses((status = 200, body = DeletedKeyPage)))]
+async fn list_deleted_keys(
+    State(service): State<Service>,
+    Known(caller): Known,
+    Asked(query): Asked<Deletions>,
+) -> Result<Response, HttpError> {
+    let prefix = bytes("prefix", &query.prefix, &query.prefix_hex)?;
+    let start = after(&query.after, Vec::new(), |text| from_hex(text).ok())?;
+    let limit = page::size(query.limit);
+    respond(|| service.list_deleted_keys(&caller, prefix.clone(), start.clone(), limit)).await
 }
 
 fn signed(revision: u64) -> i64 {

@@ -28,6 +28,7 @@ mod me;
 mod page;
 mod partitions;
 mod policies;
+mod problems;
 mod prometheus;
 mod queue_items;
 mod queues;
@@ -74,6 +75,7 @@ fn registry_groups() -> Vec<Group<Api>> {
 fn groups() -> Vec<Group<Service>> {
     vec![
         Group::new("Cluster", cluster::routes()),
+        Group::without_host_check("Cluster", problems::routes()),
         Group::new("Inventory", inventory::routes()),
         Group::without_host_check("Policies", policies::routes()),
         Group::without_host_check("Rollouts", rollouts::routes()),
@@ -86,7 +88,7 @@ fn groups() -> Vec<Group<Service>> {
         Group::new("Locks", locks::routes()),
         Group::new("Queues", queues::routes()),
         Group::without_host_check("Queues", queue_items::routes()),
-        Group::new("Jobs", jobs::routes()),
+        Group::without_host_check("Jobs", jobs::routes()),
         Group::new("Partitions", partitions::routes()),
         Group::new("Access", users::routes()),
         Group::new("Access", roles::routes()),

@@ -9,7 +9,7 @@ mod cluster;
 
 mod etcd;
 mod etcd_operations;
-mod partitions;
+pub(super) mod jobs;
 mod process;
 pub(crate) mod quotas;
 mod registry;
@@ -35,7 +35,7 @@ use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_node::tls::Tls;
 use quorate_server_service::User;
-use quorate_server_service::browse::partitions::survey::Figures;
+use quorate_server_service::browse::survey::Figures;
 
 use super::Watched;
 
@@ -89,21 +89,18 @@ struct Scrape {
     /// The scraping user; `None` for an unauthenticated request.
     user: Option<User>,
     replica: traffic::ReplicaState,
-    partitions: Figures,
+    jobs: Figures,
 }
 
 pub(super) async fn metrics(State(watched): State<Watched>, Calling(caller): Calling) -> Response {
     let user = User::of(&watched.auth, &caller).ok();
     let replica = watched.replica_state().await;
-    let surveyor = &watched.partitions;
-    let partitions = surveyor
-        .figures(&watched.member, &watched.auth, user.as_ref())
-        .await;
+    let jobs = watched.jobs(user.as_ref()).await;
     respond(Scrape {
         watched,
         user,
         replica,
-        partitions,
+        jobs,
     })
 }
 
@@ -120,7 +117,7 @@ impl Collector for Scrape {
         watched.store(&mut sheet)?;
         watched.standby(&mut sheet)?;
         watched.quotas(self.user.as_ref(), &mut sheet)?;
-        partitions::write(&self.partitions, &mut sheet)?;
+        jobs::write(&self.jobs, &mut sheet)?;
         watched.backups(&mut sheet)?;
 
         process::write(&mut sheet)?;

@@ -1,8 +1,8 @@
 //! Lists partition groups, and shows one's workers and owners. docs/reference/recipes.md describes their keys.
 
-mod stored;
-pub mod survey;
+pub(super) mod stored;
 
+use quorate_alert::Problem;
 use quorate_auth::Rights;
 use quorate_partition::{PartitionState, PartitionStatus, WorkerStatus};
 use quorate_server_base::service_error::ServiceError;
@@ -48,7 +48,9 @@ pub struct PartitionGroup {
     /// Partitions that are taken from the workers on purpose.
     paused: usize,
     /// Whether it has far more keys or bytes than workers write. The figures then cover only the first keys.
-    truncated: bool,
+    pub(super) truncated: bool,
+    /// Outages first.
+    pub problems: Vec<Problem>,
 }
 
 /// A partition group, with a page of its workers and a page of its partitions.
@@ -103,6 +105,9 @@ struct Partition {
     /// The worker that should own it.
     #[schema(required)]
     assigned: Option<String>,
+    /// The error with which its work has last failed on that worker, until it has run for a minute.
+    #[schema(required)]
+    error: Option<String>,
 }
 
 /// Selects partitions. An empty field selects all.
@@ -262,6 +267,7 @@ impl From<PartitionStatus> for Partition {
             owner: partition.owner,
             token: partition.token,
             assigned: partition.assigned,
+            error: partition.error,
         }
     }
 }

@@ -4,6 +4,7 @@ use quorate_partition::{Group, PartitionState, Status, WorkerState, keys};
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::mvccpb::KeyValue;
+use quorate_server_diagnosis::partition_problems;
 use quorate_store::{EtcdError, Store};
 
 use super::PartitionGroup;
@@ -17,16 +18,16 @@ const MAX_RELATIVE_KEY_BYTES: usize = 512;
 /// Reading this many bytes costs about as much as reading one more key.
 const BYTES_PER_KEY: usize = 256;
 
-pub(super) struct StoredGroup {
-    pub(super) summary: PartitionGroup,
-    pub(super) status: Status,
+pub(in crate::browse) struct StoredGroup {
+    pub(in crate::browse) summary: PartitionGroup,
+    pub(in crate::browse) status: Status,
     /// The work of reading it: about 3 for each owned partition.
-    pub(super) cost: usize,
+    pub(in crate::browse) cost: usize,
 }
 
 /// Differs after any change of a group's keys: a put raises the revision, and a delete alone lowers the count.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Version {
+pub(in crate::browse) struct Version {
     keys: i64,
     newest_revision: i64,
 }
@@ -40,7 +41,7 @@ fn state_keys(prefix: &str) -> RangeRequest {
 }
 
 /// Takes the version from the store's index, which reads only one key.
-pub(super) fn version(store: &Store, name: &str) -> Result<Version, EtcdError> {
+pub(in crate::browse) fn version(store: &Store, name: &str) -> Result<Version, EtcdError> {
     let mut range = state_keys(&Recipe::Partitions.state_prefix(name));
     (range.keys_only, range.limit) = (true, 1);
     range.set_sort_target(SortTarget::Mod);
@@ -52,7 +53,7 @@ pub(super) fn version(store: &Store, name: &str) -> Result<Version, EtcdError> {
     })
 }
 
-pub(super) fn read(store: &Store, name: &str) -> Result<StoredGroup, EtcdError> {
+pub(in crate::browse) fn read(store: &Store, name: &str) -> Result<StoredGroup, EtcdError> {
     let state_prefix = Recipe::Partitions.state_prefix(name);
     let mut range = state_keys(&state_prefix);
     range.limit = MAX_COST as i64;
@@ -70,6 +71,7 @@ pub(super) fn read(store: &Store, name: &str) -> Result<StoredGroup, EtcdError> 
     let (workers, partitions) = (status.workers.iter(), status.partitions.iter());
     let present = workers.filter(|worker| worker.state != WorkerState::Away);
     let paused = partitions.filter(|partition| partition.state == PartitionState::Paused);
+    let truncated = found.more || cost > MAX_COST;
     Ok(StoredGroup {
         summary: PartitionGroup {
             name: name.to_owned(),
@@ -80,7 +82,12 @@ pub(super) fn read(store: &Store, name: &str) -> Result<StoredGroup, EtcdError> 
             unowned: status.unowned(),
             slow_handovers: status.slow_handovers(),
             paused: paused.count(),
-            truncated: found.more || cost > MAX_COST,
+            truncated,
+            problems: if truncated {
+                Vec::new()
+            } else {
+                partition_problems(&status)
+            },
         },
         cost: cost.min(MAX_COST) + status.partitions.len(),
         status,

@@ -1,13 +1,16 @@
-//! The changes of one key back to the last compaction, and its value after any of them.
+//! The history back to the last compaction: the changes of one key, its value after any of them, and deleted keys.
 
 use quorate_proto::mvccpb::KeyValue;
 
-use super::MAX_PAGE_BYTES;
+use super::{MAX_PAGE_BYTES, VisibleKeys, separator, with_prefix};
 use crate::error::{EtcdError, StoreFault};
 use crate::record::Record;
 use crate::revision::Revision;
 use crate::store::Store;
 use crate::view::{Reader, read_row};
+
+/// No index has the deleted keys, so a page ends after this many keys of any kind.
+const MAX_VISITED: usize = 50_000;
 
 /// A put or a delete of a key, without its value. A delete has only a revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,7 +38,50 @@ pub struct KeyHistory {
     pub compacted: i64,
 }
 
+/// A page of deleted keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeletedKeys {
+    /// In key order, each with the revision of its delete.
+    pub keys: Vec<(Vec<u8>, i64)>,
+    /// Where the next page starts, if there is one.
+    pub next: Option<Vec<u8>>,
+}
+
 impl Store {
+    /// Up to `limit` visible keys with a prefix that were deleted since the last compaction, from `start` on.
+    ///
+    /// # Errors
+    /// The state cannot be read, or a standby's copy is incomplete.
+    pub fn deleted_keys(
+        &self,
+        prefix: &[u8],
+        start: &[u8],
+        limit: usize,
+        visible: &VisibleKeys,
+    ) -> Result<DeletedKeys, EtcdError> {
+        self.read(false, |reader| {
+            let (compacted, range) = (reader.if_complete()?.compacted, with_prefix(prefix, start));
+            let state = reader.state_at(compacted)?;
+            let parts = visible.within(&range);
+            let keys =
+                parts.flat_map(|part| state.index.deletions(part, compacted, reader.revision));
+            let (mut page, mut last, mut bytes) = (DeletedKeys::default(), &[][..], 0);
+            for (visited, (key, deleted)) in keys.enumerate() {
+                let is_full = page.keys.len() >= limit || bytes > MAX_PAGE_BYTES;
+                if visited >= MAX_VISITED || (is_full && deleted.is_some()) {
+                    page.next = Some(separator(last, key));
+                    break;
+                }
+                if let Some(revision) = deleted {
+                    bytes += key.len();
+                    page.keys.push((key.to_vec(), revision));
+                }
+                last = key;
+            }
+            Ok(page)
+        })
+    }
+
     /// Up to `limit` changes of a key that are older than the revision `before`, in the local state.
     ///
     /// # Errors

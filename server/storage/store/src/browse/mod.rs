@@ -10,7 +10,7 @@ mod tests;
 
 use bytes::Bytes;
 
-pub use self::history::{KeyHistory, KeyVersion};
+pub use self::history::{DeletedKeys, KeyHistory, KeyVersion};
 pub use self::listing::{Listed, Listing, ListingPage};
 pub use self::locks::{Contender, Lock};
 use crate::key_range::{KeyRange, RangeEnd};

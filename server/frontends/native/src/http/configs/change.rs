@@ -58,6 +58,9 @@ pub(super) struct Publication {
     secrets: BTreeMap<String, String>,
     /// Fail with 409 unless this is the version that is replaced: for a draft the stored draft, if there is one; otherwise the current version, or 0.
     if_version: Option<u64>,
+    /// For an edit of a draft whose `base` is no longer current: the version whose changes you have merged into it. Without
+    /// it, the new draft keeps that base, and cannot be released.
+    merged_version: u64,
     /// Release it in steps. By default, all listeners get it at once.
     plan: Option<Plan>,
 }
@@ -220,6 +223,7 @@ async fn publish(
             secrets: given.secrets,
             if_version: given.if_version,
             foreign: None,
+            merged_version: given.merged_version,
         });
     }
     Ok(Box::pin(service.publish_config(caller, request))

@@ -21,9 +21,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::given;
 use super::overrides::Override;
 use super::persistent::Probe;
-use super::{given, rows_with_calls};
 use crate::http::json::Instance;
 use crate::http::{fields, page};
 
@@ -66,7 +66,7 @@ struct InventoryInstances {
     matching: usize,
     health: ServiceHealth,
     counts: ServiceCounts,
-    /// The problems that keep calls from the instances, the most serious first.
+    /// The service's problems, outages first.
     problems: Vec<Problem>,
     /// Number of instances in each state that occurs, including those of other regions.
     #[schema(value_type = BTreeMap<String, u32>)]
@@ -198,14 +198,13 @@ impl From<InstanceListing> for InventoryInstances {
     fn from(listing: InstanceListing) -> Self {
         let InstanceListing {
             page,
-            counts,
-            problems,
+            verdict,
             ejections,
             mut probe_failures,
             traffic,
+            remote,
         } = listing;
-        let remote = traffic.as_ref().map(RemoteCalls::of).unwrap_or_default();
-        let rows = rows_with_calls(traffic).map(|row| (row.instance, row.figures));
+        let rows = traffic.into_iter().map(|row| (row.instance, row.figures));
         let mut traffic: HashMap<_, _> = rows.collect();
         let last = page.instances.last().filter(|_| page.more);
         let next = last.map(|last| last.instance.id.clone());
@@ -233,9 +232,9 @@ impl From<InstanceListing> for InventoryInstances {
         Self {
             instances: page.instances.into_iter().map(instance).collect(),
             matching: page.matching,
-            health: counts.health(),
-            counts,
-            problems,
+            health: verdict.health,
+            counts: verdict.counts,
+            problems: verdict.problems,
             states: page.states,
             zones: page.zones,
             versions: page.versions,

@@ -10,10 +10,8 @@ mod persistent;
 mod services;
 mod timeline;
 
-use quorate_proto::v1::TrafficResponse;
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
-use quorate_traffic::view::{Row, Traffic};
 
 pub(super) fn routes() -> Routes<Service> {
     let modules = [
@@ -29,12 +27,4 @@ pub(super) fn routes() -> Routes<Service> {
 /// An empty text is an absent one.
 fn given(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
-}
-
-fn rows_with_calls(response: Option<TrafficResponse>) -> impl Iterator<Item = Row> {
-    let services = response
-        .into_iter()
-        .flat_map(|one| Traffic::from(one).services);
-    let rows = services.flat_map(|service| service.rows);
-    rows.filter(|row| row.figures.has_calls())
 }

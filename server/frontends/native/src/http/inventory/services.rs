@@ -32,8 +32,8 @@ struct Parameters {
     namespace: String,
     /// Up to 16 words that must all occur in `namespace/name`, in any case.
     search: String,
-    /// Lists only the services with this health. `unhealthy` is `degraded`, `down` or `empty`, and `impaired` adds
-    /// the others that have a problem.
+    /// Lists only the services with this health. `unhealthy` is `degraded`, `down` or `empty`, and `impaired` is
+    /// any service with a problem.
     #[param(inline)]
     health: Option<HealthFilter>,
     /// Size of the page, at most 200.
@@ -82,8 +82,7 @@ struct InventoryService {
     health: ServiceHealth,
     #[serde(flatten)]
     counts: ServiceCounts,
-    /// The problems that keep calls from the service's instances, the most serious first. A healthy service can
-    /// have problems.
+    /// The service's problems, outages first.
     problems: Vec<Problem>,
     /// The calls of the last six report intervals. Omitted if there were none, or the statistics are unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -93,7 +92,7 @@ struct InventoryService {
 
 /// Lists services with their health and traffic.
 ///
-/// Lists those that the caller may discover. The counts can be half a second old. Needs no quorum.
+/// Lists those that the caller may discover. The counts can be half a second old, and the traffic one report interval. Needs no quorum.
 #[utoipa::path(get, path = "/v1/inventory/services", params(Parameters),
     responses((status = 200, body = InventoryServices)))]
 async fn list_service_health(
@@ -137,14 +136,13 @@ async fn list_service_health(
 
 impl From<ListedService> for InventoryService {
     fn from(listed: ListedService) -> Self {
-        let row = super::rows_with_calls(listed.traffic).next();
         Self {
             namespace: listed.key.namespace().to_owned(),
             name: listed.key.name().to_owned(),
-            health: listed.counts.health(),
-            counts: listed.counts,
-            problems: listed.problems,
-            traffic: row.map(|row| row.figures),
+            health: listed.verdict.health,
+            counts: listed.verdict.counts,
+            problems: listed.verdict.problems,
+            traffic: listed.traffic,
         }
     }
 }
