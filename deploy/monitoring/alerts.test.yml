@@ -573,6 +573,31 @@ tests:
               summary: "The region of quorate has been drained for an hour."
               runbook: docs/operations/runbook.md#quorateregiondrained
 
+  - name: QuorateJobProblem
+    interval: 1m
+    input_series:
+      - series: 'quorate_job_problems{job="quorate", instance="a", recipe="queue", name="mails", problem="dead_letters"}'
+        values: 1x90
+      - series: 'quorate_job_problems{job="quorate", instance="a", recipe="schedule", name="deployed", problem="no_replica"}'
+        values: 1x2 stale
+      - series: 'quorate_job_problems{job="quorate", instance="a", recipe="partitions", name="logs", problem="no_worker"}'
+        values: 1x90
+      - series: 'quorate_job_problems{job="secured", instance="c", recipe="schedule", problem="run_failed"}'
+        values: 2x90
+    alert_rule_test:
+      - { alertname: QuorateJobProblem, eval_time: 4m, exp_alerts: [] }
+      - alertname: QuorateJobProblem
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: "quorate", recipe: "queue", name: "mails", problem: "dead_letters" }
+            exp_annotations:
+              summary: "mails (queue) in quorate has had the problem dead_letters for 5 minutes."
+              runbook: docs/operations/runbook.md#quoratejobproblem
+          - exp_labels: { severity: warning, job: "secured", recipe: "schedule", problem: "run_failed" }
+            exp_annotations:
+              summary: "A job (schedule) in secured has had the problem run_failed for 5 minutes."
+              runbook: docs/operations/runbook.md#quoratejobproblem
+
   - name: QuoratePartitionsUnowned
     interval: 1m
     input_series:

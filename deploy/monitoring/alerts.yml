@@ -301,9 +301,19 @@ groups:
           summary: "The region of {{ $labels.job }} has been drained for an hour."
           runbook: docs/operations/runbook.md#quorateregiondrained
 
-  # Only the leader has these series. Those without a name are sums of the groups whose keys Prometheus may not read.
-  - name: quorate-partitions
+  # Only the leader has these series. Those without a name are sums of the jobs whose keys Prometheus may not read.
+  - name: quorate-jobs
     rules:
+      # The next two rules cover the problems that are left out.
+      - alert: QuorateJobProblem
+        expr: max by (job, namespace, recipe, name, problem) (quorate_job_problems{problem!~"no_worker|slow_handover"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ or $labels.name "A job" }} ({{ $labels.recipe }}) in {{ $labels.job }} has had the problem {{ $labels.problem }} for 5 minutes.'
+          runbook: docs/operations/runbook.md#quoratejobproblem
+
       - alert: QuoratePartitionsUnowned
         expr: max by (job, namespace, partition_group) (quorate_partition_group_unowned_partitions) > 0
         for: 5m

@@ -98,7 +98,7 @@ def test_a_deletion_lists_its_listeners_and_the_members_that_it_could_not_ask(se
     publish(first, "shop", "limit: 1\n")
     client = connect(first, namespace="shop")
     client.register("cart", "127.0.0.1:1", ttl=600)
-    client.config("shop/app.yaml", document=True)
+    config = client.config("shop/app.yaml", document=True)
     second.kill()
     page = visit(first, at("/configuration", namespace="shop", document="app.yaml"))
     button(page, "Delete").click()
@@ -106,6 +106,7 @@ def test_a_deletion_lists_its_listeners_and_the_members_that_it_could_not_ask(se
     expect(dialog.get_by_role("list", name="Programs that listen")).to_contain_text("1 of shop/cart on ")
     expect(dialog).to_contain_text(f"Those of these members are missing: {second.name}")
     screenshot(page, "document-deletion")
+    config.close()
 
 
 def test_a_deleted_key_is_found_in_its_folder_and_restored(server, visit, name):
@@ -164,9 +165,8 @@ def test_the_servers_messages_have_a_commands_flags_in_parentheses():
     ]
     code = (re.sub(r"(?m)^ *//.*|#\[cfg\(test\)\]\nmod tests \{[\s\S]*", "", file.read_text()) for file in files)
     texts = [re.sub(r"\\\n *", "", text) for source in code for text in re.findall(r'"((?:[^"\\]|\\[\s\S])*)"', source)]
-    plain = (re.sub(r" \([^()]*\)|(?:server's|cluster's) --", "", text) for text in texts)
+    plain = (re.sub(r" \([^()]*\)|(?:server's|cluster's|its) --", "", text) for text in texts)
     # Only the command line pushes directories.
-    assert [text for text in plain if re.search(r" --[a-z{]", text)] == [
-        " --draft",
+    assert [text for text in plain if re.search(r"\S --[a-z{]", text)] == [
         "; --skip-busy pushes the other files",
     ]

@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import re
 
 import quorate
 from console_support import FAST, add_user, as_root, check_accessibility, screenshot
@@ -61,22 +60,21 @@ def test_lost_instances_and_the_cause_of_an_outage_are_shown(servers, visit):
         registry.register("orders", f"127.0.0.2:{port}", zone="b", version="2", ttl="1s")
     page = visit(server, "/")
     title = page.get_by_role("region", name="Verdict").get_by_role("heading")
-    expect(title).to_have_text("Recently lost 3 instances")
-    unhealthy = page.get_by_role("table", name="Unhealthy services")
-    expect(unhealthy).to_contain_text("(3 in zone b)")
+    expect(title).to_have_text("shop/orders: recently lost 3 instances to missed heartbeats (3 in zone b)")
 
     routes = [{"name": "main", "to": [{"subset": "new", "weight": 1}]}]
     apply(server, {"service": "shop/orders", "subsets": {"new": "version=2"}, "routes": routes})
-    expect(title).to_have_text("1 service has calls that find no instance")
-    expect(unhealthy).to_contain_text(re.compile("route main has no instance in subset new.*Up, but unreachable0 of 3"))
+    expect(title).to_contain_text("route main has no instance in subset new")
+    expect(page.get_by_role("region", name="Verdict")).to_contain_text("1 more problem")
     screenshot(page, "overview-outage")
-    unhealthy.get_by_role("link", name="orders").click()
+    page.get_by_role("table", name="Problems").get_by_role("link", name="orders").first.click()
+    expect(page.get_by_text("Up, but unreachable")).to_be_visible()
     expect(page.get_by_role("alert")).to_contain_text("No instance can take calls (3 that no route reaches)")
     expect(page.get_by_role("table", name="Instances")).to_contain_text("No route of the policy sends calls to it")
     check_accessibility(page)
     screenshot(page, "service-outage")
     [listed] = registry.services(health="impaired")["services"]
-    assert [listed[field] for field in ("health", "up", "callable", "unrouted", "lost")] == ["healthy", 3, 0, 3, 3]
+    assert [listed[field] for field in ("health", "up", "callable", "unrouted", "lost")] == ["degraded", 3, 0, 3, 3]
 
     registry.register("orders", "127.0.0.2:1", zone="b", version="2")
     effect = registry.override({"zone": "b"}, dry_run="true")["effect"]
@@ -95,10 +93,9 @@ def test_a_service_that_refuses_its_calls_does_not_look_fine(servers, visit, tra
         for _ in range(100):
             with contextlib.suppress(quorate.PermissionDeniedError):
                 client.admit("orders", caller="shop/web").release()
-        return title.inner_text().startswith("shop/orders refuses ")
+        return title.inner_text().startswith("shop/orders: calls are being refused")
 
     until("the verdict names it", is_shown)
-    expect(page.get_by_role("table", name="Refusing services")).to_contain_text("orders")
 
 
 def test_an_edge_links_to_its_traces(server, visit, traffic, name):

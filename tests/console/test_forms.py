@@ -93,6 +93,7 @@ def test_a_persistent_instance_takes_a_full_name(server, visit, name):
     dialog = page.get_by_role("dialog")
     dialog.get_by_label("Service").fill(f"{name}/orders")
     dialog.get_by_label("Address").fill("127.0.0.1:1")
+    dialog.get_by_label("Reason").fill("a test")
     confirm(page, "Add")
     assert list(Registry(server, name).states("orders")) == ["127.0.0.1:1"]
 

@@ -47,7 +47,7 @@ def test_the_graph_leads_from_all_services_to_one_and_its_neighbours(server, vis
     expect(diagram.get_by_role("link", name="bank")).to_have_count(0)
 
 
-def test_refusals_are_on_the_edges_and_alerts_on_the_services(server, visit, connect, name):
+def test_refusals_are_on_the_edges_and_problems_on_the_services(server, visit, connect, name):
     apply(
         server,
         name,
@@ -66,8 +66,8 @@ def test_refusals_are_on_the_edges_and_alerts_on_the_services(server, visit, con
     page = visit(server, address("graph", name))
     expect(edge(page, "crawler", "orders")).to_contain_text("denied")
     expect(page.get_by_role("region", name="Diagram")).to_contain_text("refused")
-    expect(page.get_by_role("region", name="Diagram").get_by_role("link", name="orders")).to_contain_text("1 alert")
-    expect(edge(page, "crawler", "orders")).to_contain_text("ServiceTooFewInstances")
+    expect(page.get_by_role("region", name="Diagram").get_by_role("link", name="orders")).to_contain_text(" problem")
+    expect(edge(page, "crawler", "orders")).to_contain_text("No instance is registered")
     check_accessibility(page)
     screenshot(page, "graph-alert")
 

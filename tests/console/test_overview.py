@@ -25,12 +25,12 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
     screenshot(page, "overview-empty")
 
     servers.spawn("register", server.command[0], *command.split()[1:])
-    expect(page.get_by_role("link", name="Services fully up")).to_contain_text("1 of 1")
+    expect(page.get_by_role("link", name="Healthy services")).to_contain_text("1 of 1")
 
     orders = traffic(server, "shop", "orders", error_rate=0.2)
     traffic(server, "shop", "search", instances=2)
-    expect(title).to_have_text(re.compile(r"shop/orders fails [\d.]+% of its calls"))
-    expect(page.get_by_role("table", name="Failing services")).to_contain_text("orders")
+    expect(title).to_have_text(re.compile(r"shop/orders: calls are failing .*[\d.]+% errors"))
+    expect(page.get_by_role("table", name="Problems")).to_contain_text("orders")
     expect(page.get_by_role("table", name="Busiest services")).to_contain_text("search")
 
     orders.registrations[0].update(status="down")
@@ -47,15 +47,15 @@ def test_a_new_server_says_what_to_do_and_the_verdict_follows_what_happens(serve
         server.quorate("policy", "apply", "-", stdin=json.dumps(policy))
     api(server, "POST", "/v1/rollouts/search/start?namespace=shop", {})
     expect(title).to_have_text("1 alert is firing")
-    expect(verdict(page)).to_contain_text("1 service is degraded")
-    expect(page.get_by_role("link", name="Services fully up")).to_contain_text("1 service with alerts")
+    expect(page.get_by_role("table", name="Problems")).to_contain_text("Some instances take no calls (1 not up)")
+    expect(page.get_by_role("link", name="Healthy services")).to_contain_text("1 service with alerts")
     expect(page.get_by_role("table", name="Alerts")).to_contain_text("ServiceTooFewInstances")
     expect(page.get_by_role("table", name="Rollouts in progress")).to_contain_text(re.compile("search.*running.*20%"))
     check_accessibility(page)
     screenshot(page, "overview")
     orders.error_rate = 1
-    expect(title).to_contain_text("shop/orders fails")
-    page.get_by_role("table", name="Unhealthy services").get_by_role("link", name="orders").click()
+    expect(title).to_contain_text("shop/orders: ")
+    page.get_by_role("table", name="Problems").get_by_role("link", name="orders").first.click()
     expect(page).to_have_url(re.compile(r"/ui/services\?namespace=shop&service=orders"))
 
 

@@ -61,7 +61,7 @@ def test_every_state_is_shown_and_can_be_selected(server, visit, name):
     write(server, f"{name}/tenants", {"set": {}, f"set/{HOSTILE}": ""})
     page = visit(server, at("/partitions", prefix=name))
     expect(page.get_by_role("row", name="collectors").get_by_role("cell")).to_contain_text(["collectors", *"62211"])
-    expect(page.get_by_role("row", name="tenants")).to_contain_text("none")
+    expect(page.get_by_role("row", name="tenants")).to_contain_text("No worker runs")
     check_accessibility(page)
     screenshot(page, "partition-groups")
 

@@ -29,8 +29,8 @@ def test_queues_have_the_counts_of_the_sdk(server, visit, connect, name):
         expect(page.get_by_role("table", name="Dead letters")).to_contain_text("<img src=x onerror=alert(1)>")
         check_accessibility(page)
         screenshot(page, "queue")
-    page.get_by_role("table", name="Dead letters").get_by_role("link").click()
-    expect(page.get_by_text("0.png")).to_be_visible()
+    page.get_by_role("table", name="Dead letters").get_by_role("button", name="Show").click()
+    expect(page.get_by_role("dialog")).to_contain_text("0.png")
     page.goto(at("/ui/queues", name=f"{name}/deploys"))
     expect(page.get_by_role("region", name="Settings")).to_contain_text("at 3 items")
 

@@ -37,7 +37,7 @@ def test_the_list_is_searched_filtered_and_paged(server, visit, traffic, name):
     refresh(page)
     expect(page.get_by_text("Showing 50 of 101")).to_be_visible()
     expect(row(page, "Services", "orders")).to_contain_text(
-        re.compile(r"Up, but failing3 of 3 callable.*\d/s.*\d%.*\d ms")
+        re.compile(r"Up, but failingCalls are failing.*3 of 3 callable.*\d/s.*\d%.*\d ms")
     )
     screenshot(page, "services")
     page.get_by_role("button", name="Next").click()
@@ -148,7 +148,7 @@ def test_a_persistent_instance_is_added_probed_and_removed(server, visit, name):
         page = visit(server, f"/services?namespace={name}")
         page.get_by_role("button", name="Add persistent instance").click()
         dialog = page.get_by_role("dialog")
-        dialog.get_by_label("Service").fill("db/main")
+        dialog.get_by_label("Service").fill(f"{name}/db/main")
         dialog.get_by_label("Address").fill(f"127.0.0.1:{closed.getsockname()[1]}")
         dialog.get_by_label("ID").fill("..")
         dialog.get_by_label("Probe", exact=True).fill("ping")

@@ -95,7 +95,7 @@ def test_a_change_that_fails_after_its_dialog_was_closed_is_reported(server, vis
     page.keyboard.press("Escape")
     expect(page.get_by_role("dialog")).to_have_count(0)
     held[0].abort()
-    expect(page.get_by_text("Delete failed: the server did not respond")).to_be_visible()
+    expect(page.get_by_text("Delete may have failed: the server did not respond")).to_be_visible()
 
 
 def test_a_lost_quorum_or_connection_keeps_the_last_data(servers, visit, connect):

@@ -93,7 +93,7 @@ def test_only_the_services_without_successes_have_that_problem(shop):
     assert {one["name"] for one in api(shop, "GET", "/v1/top")["unsuccessful"]} == sick
 
     assert set(re.findall(r"default +(\S+) .*0% of the calls succeed", shop.quorate("services").stdout)) == sick
-    assert set(re.findall(r"service default/(\w+)", shop.quorate("doctor", check=False).stdout)) == sick
+    assert set(re.findall(r"service default/(\w+)", shop.quorate("doctor", check=False).stdout)) == {*sick, "guarded"}
     top = shop.quorate("top", "locked").stdout
     assert re.search(r"RATE +ERRORS .* FALLBACKS +UNSUCCESSFUL\ndefault/locked +\S+ +0% .* 100%$", top.strip())
     assert "0% errors, 100% unsuccessful" in shop.quorate("graph", "locked").stdout
@@ -101,12 +101,14 @@ def test_only_the_services_without_successes_have_that_problem(shop):
 
 def test_the_pages_show_the_share(shop, visit):
     page = visit(shop)
-    expect(page.get_by_text(re.compile(r"None of the calls to default/\w+ succeed"))).to_be_visible()
-    expect(page.get_by_role("table", name="Unsuccessful services")).to_contain_text("locked")
+    expect(page.get_by_role("heading", name=re.compile(r"default.\w+: 0% of the calls succeed"))).to_be_visible()
+    expect(page.get_by_role("table", name="Problems")).to_contain_text("locked")
     screenshot(page, "unsuccessful-overview")
     page.goto("/ui/services")
     expect(page.get_by_role("row", name="default/cache")).to_contain_text(re.compile(r"Healthy.*6\d[\d.]*%"))
-    expect(page.get_by_role("row", name="default/locked")).to_contain_text(re.compile("do not succeed.*100%"))
+    expect(page.get_by_role("row", name="default/locked")).to_contain_text(
+        re.compile("failing0% of the calls succeed.*100%")
+    )
     screenshot(page, "unsuccessful-services")
     page.get_by_role("link", name="default/locked").click()
     expect(page.get_by_role("link", name=re.compile("^Unsuccessful"))).to_contain_text(re.compile("100%.* × 401"))

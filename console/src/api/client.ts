@@ -9,7 +9,8 @@ const READ_TIMEOUT_MS = 15_000;
 const WRITE_TIMEOUT_MS = 60_000;
 
 /** The server names an action in words, and its spelling on the command line in parentheses. */
-export const withoutFlags = (message: string): string => message.replace(/ \((?:[^()]* )?--[a-z][^()]*\)/g, '');
+export const withoutFlags = (message: string): string =>
+  message.replace(/ \((?:'quorate |(?:[^()]* )?--[a-z])[^()]*\)/g, '');
 
 /** The server's error document. `status` is 0 if there was no response. */
 export class ApiError extends Error {

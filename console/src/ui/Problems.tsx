@@ -1,6 +1,6 @@
 // The problems that the server has found in a service or a job. The console judges nothing itself.
 
-import type { Schema } from '../api';
+import { type Schema, withoutFlags } from '../api/client';
 import { capitalized, Notice } from './feedback';
 import { Icon } from './Icon';
 import { Text } from './Text';
@@ -25,7 +25,7 @@ export function ProblemTexts({ problems }: { problems: Problem[] }) {
 export function ProblemNotices({ problems }: { problems: Problem[] }) {
   return problems.map((problem) => (
     <Notice key={problem.code} tone={toneOf(problem)} title={<Text>{capitalized(problem.text)}</Text>}>
-      {capitalized(problem.advice)}.
+      {capitalized(withoutFlags(problem.advice))}.
     </Notice>
   ));
 }

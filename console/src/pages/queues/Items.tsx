@@ -84,7 +84,7 @@ export function Items({ queue }: { queue: Schema<'Queue'> }) {
   const query = { name: queue.name, state, limit: PAGE, after: cursor.after };
   const page = useLive('/v1/queue/items', { query }, { keepPrevious: false });
   const buttons = (commands: Command[], subject?: string) =>
-    commands.map((command) => <span key={command.action}>{button(command, subject)}</span>);
+    commands.map((command) => <span key={command.action}> {button(command, subject)}</span>);
   const columns: (Column<Item> | false)[] = [
     {
       header: 'Value',
@@ -106,8 +106,9 @@ export function Items({ queue }: { queue: Schema<'Queue'> }) {
     {
       header: 'Actions',
       hideHeader: true,
+      align: 'right',
       cell: (item) => (
-        <div className="row">
+        <div className="nowrap">
           <Button small onClick={() => setOpened(item)}>
             Show
           </Button>

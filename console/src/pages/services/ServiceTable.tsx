@@ -50,7 +50,7 @@ export function ServiceTable({ page, cursor, isFiltered }: Props) {
               </>
             ),
           },
-          { header: 'Instances', cell: instances },
+          { header: 'Instances', cell: instances, wide: page.services.some(({ problems }) => problems.length > 0) },
           ...figureColumns<Row>(page.services, (row) => row.traffic, true),
         ]}
       />

@@ -153,11 +153,8 @@ fn a_route_without_instances_is_an_outage_with_a_cause() {
         lost,
         ..callable(5)
     };
-    let codes = Vec::from_iter(
-        problems(&partial, 0)
-            .iter()
-            .map(|one| (one.code, one.outage)),
-    );
+    let found = problems(&partial, 0);
+    let codes = Vec::from_iter(found.iter().map(|problem| (&*problem.code, problem.outage)));
     assert_eq!(
         codes,
         [
