@@ -78,7 +78,8 @@ def test_a_fired_run_is_recorded_with_its_outcome_and_host(server, schedule, rep
     assert runs == [("failed", host, "the command exited with code 3"), ("succeeded", host, None)]
     assert result("status", "reports/leap", "--runs", 1)["runs"] == job["runs"][:1]
     (served,) = json.loads(server.http("/v1/jobs?prefix=reports/leap&runs=10")[1])["jobs"]
-    assert served == job | {"state_prefix": "reports/__quorate/once/leap/"}
+    assert [problem["code"] for problem in served.pop("problems")] == ["run_failed"]
+    assert served == job | {"state_prefix": "reports/__quorate/once/leap/", "running_ms": 0}
 
     run(QUORATE, "--endpoints", server.url, "once", "reports/cron", "--at", "1", "--", "true")
     listed = [(job["name"], job["schedule"], job["outcome"], job["host"]) for job in result("list", "reports/")]
@@ -112,9 +113,9 @@ def test_a_replica_with_another_schedule_warns_and_stands_by(replica, result):
     new.until("it runs", lambda: "new schedule" in new.output())
 
 
-def test_a_command_that_cannot_run_ends_its_replica_and_records_nothing(schedule, result):
+def test_a_command_that_cannot_run_ends_its_replica_and_leaves_its_run_to_another(schedule, result):
     assert schedule("run", "missing", "100ms", "--", "/no/such/program").returncode == 127
-    assert result("status", "missing")["runs"] == []
+    assert [run["outcome"] for run in result("status", "missing")["runs"]] == ["unfinished"]
 
 
 @pytest.mark.parametrize("line", [["61 * * * *"], ["1h", "--time-zone=Europe/Londn"]])

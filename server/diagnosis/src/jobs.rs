@@ -119,7 +119,7 @@ pub fn schedule_problems(
             Some(error) => format!("{} has failed: {error}", named(run)),
             None => format!("{} was interrupted", named(run)),
         };
-        let advice = "correct the cause, and fire the job; a run that succeeds ends this problem";
+        let advice = "correct the cause, and wait for the next time or fire the job for the present; no time runs twice";
         problems.push(Problem::outage("run_failed", text, advice));
     }
     problems.sort_by_key(|problem| !problem.outage);
