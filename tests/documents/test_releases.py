@@ -46,7 +46,7 @@ def test_a_release_keeps_its_listeners_and_an_operator_steers_it(server):
 
 @pytest.mark.parametrize(
     ("service", "content", "reason"),
-    [("failing", "failures: 3", "fail|eject"), ("slow", "latency: 0.05", "become slow")],
+    [("failing", "failures: 3", "fail|eject"), ("slow", "latency: 0.05", "too many slow")],
 )
 def test_calls_pass_a_good_version_and_take_back_one_that_fails_or_is_slow(server, service, content, reason):
     """Each fault has its own fleet: a caller avoids an instance that has failed, and would not try its next version."""
@@ -132,7 +132,7 @@ def test_without_a_sibling_served_and_made_calls_are_compared_with_those_before(
         for name, check in ("caller.yaml", "made_calls"), (fleet.name, "served_calls"):
             enough = caller.calls + 600
             until("there are calls to compare with", lambda enough=enough: caller.calls > enough)
-            code, message = failure(publish(server, name, "failures: 7", "--hold", "1h", "--wait", check=False))
+            code, message = failure(publish(server, name, "failures: 7", "--hold", "2s", "--wait", check=False))
             assert (code, "before the release" in message) == (11, True), message
             assert checks(server, name)[check] == "failed"
 

@@ -8,6 +8,7 @@ use quorate_proto::v1::{
     RolloutState as State, Signature,
 };
 use quorate_rollout::act;
+use quorate_rollout::releases::Cut;
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
@@ -20,6 +21,7 @@ pub struct Transition {
     pub key: ServiceKey,
     pub before: Rollout,
     pub next: Rollout,
+    pub cut: Cut,
     pub listeners: Vec<ConfigListenerState>,
 }
 
@@ -29,6 +31,7 @@ struct Part<'a> {
     document: ConfigDocument,
     now: Rollout,
     next: Rollout,
+    cut: Cut,
     listeners: &'a [ConfigListenerState],
 }
 
@@ -40,6 +43,7 @@ impl Part<'_> {
             document,
             next: now.clone(),
             now,
+            cut: Cut::Forward,
             listeners: &[],
         })
     }
@@ -97,7 +101,10 @@ pub(super) fn begin(
     {
         release::transition(
             &mut part.document,
-            act(&part.now, Action::PromoteFull, signature)?,
+            (
+                act(&part.now, Action::PromoteFull, signature)?,
+                Cut::Forward,
+            ),
             &[],
         );
         preview.put_document(&part.key, &mut part.document);
@@ -173,7 +180,7 @@ pub fn advance(
             return Ok(None);
         };
         part.next.clone_from(&one.next);
-        part.listeners = &one.listeners;
+        (part.cut, part.listeners) = (one.cut, &one.listeners);
     }
     // A step or a success needs all. One that passes early is judged again at the next look.
     let judged = || all.iter().filter(|part| part.is_judged());
@@ -233,7 +240,11 @@ fn commit(editor: &mut Editor<'_>, mut all: Vec<Part<'_>>, at_ms: u64) -> Result
             (part.next.step, part.next.percent) = (widest.1.step, widest.1.percent);
             part.next.plan.clone_from(&widest.1.plan);
         }
-        release::transition(&mut part.document, part.next.clone(), part.listeners);
+        release::transition(
+            &mut part.document,
+            (part.next.clone(), part.cut),
+            part.listeners,
+        );
         let cut = &mut part.document.release.get_or_insert_default().cut;
         if !is_judged {
             *cut = widest.0;

@@ -6,7 +6,7 @@ use quorate_proto::v1::{
     ConfigDocument, ConfigGroup, ConfigListenerState, ConfigPlan, ConfigRelease, ConfigVersion,
     Rollout, RolloutAction, RolloutState,
 };
-use quorate_rollout::releases;
+use quorate_rollout::releases::{self, Cut};
 use quorate_store::Catalog;
 use quorate_types::{Error, ServiceKey};
 
@@ -108,7 +108,7 @@ fn make_current(document: &mut ConfigDocument, version: ConfigVersion) {
 /// Gives an active release its next state.
 pub(super) fn transition(
     document: &mut ConfigDocument,
-    next: Rollout,
+    (next, cut): (Rollout, Cut),
     listeners: &[ConfigListenerState],
 ) {
     let Some(release) = &mut document.release else {
@@ -118,7 +118,7 @@ pub(super) fn transition(
         .version
         .clone()
         .filter(|_| next.state() == RolloutState::Succeeded);
-    releases::transition(release, next, listeners);
+    releases::transition(release, (next, cut), listeners);
     if let Some(version) = released {
         make_current(document, version);
     }

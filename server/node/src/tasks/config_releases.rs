@@ -159,13 +159,14 @@ async fn look(
         )
         .await;
     let observation = member.observe_release(key, release, census).await?;
-    let Outcome::Changed(next) = judge.look(release, &observation) else {
+    let (Outcome::Changed(next), cut) = judge.look(release, &observation) else {
         return Ok(None);
     };
     Ok(Some(Transition {
         key: key.clone(),
         before: rollout.clone(),
         next,
+        cut,
         listeners: observation.census.listeners,
     }))
 }

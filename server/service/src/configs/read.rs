@@ -230,7 +230,7 @@ async fn add_evidence(
     census: v1::ConfigCensus,
 ) {
     let observed = member.observe_release(key, release, census).await;
-    let outcome = observed.map(|observation| Judge::default().look(release, &observation));
+    let outcome = observed.map(|observation| Judge::default().look(release, &observation).0);
     let is_unjudged = release
         .group
         .as_ref()

@@ -5,10 +5,8 @@
 //! | `Unaffected` | rejected the version, like the one before | none | no |
 //! | `FailedStart` | took the place of a lasting one, and ended within a hold | crash | yes |
 //! | `Dismissed` | was healthy, and got a signal to stop or drained | none | no |
-//! | `Superseded` | ran an old build while a new one was deployed | none | within its hold |
-//! | `Crashed` | ended abnormally, or without notice | crash | yes |
-//! | `Routine` | ended in order, and was restarted or was a script | none | within its hold |
-//! | `Quit` | ended in order, for no known reason | stop | within its hold |
+//! | `Crashed` | ended abnormally or without notice, unless a new build was replacing its own | crash | yes |
+//! | `Stopped` | ended in any other way | none | within its hold |
 //!
 //! Incidents can roll a version back. A step with a *casualty* chooses no other listeners, so that its share bounds the damage.
 //! An orderly end proves nothing, because a program may catch an exception and exit. A version can also cause a signal, as
@@ -27,10 +25,8 @@ pub(super) enum End {
     Unaffected,
     FailedStart,
     Dismissed,
-    Superseded,
     Crashed,
-    Routine,
-    Quit,
+    Stopped,
 }
 
 impl End {
@@ -55,7 +51,7 @@ pub(super) fn classify(step: &Step<'_>) -> Vec<Option<End>> {
     let redeployed = HashSet::<_>::from_iter(new_builds.map(|(program, _)| program));
 
     let end = |listener: &Listener<'_>| {
-        let (state, history) = (listener.state, &listener.history);
+        let (state, history) = (listener.state, listener.history);
         let is_brief =
             |own: &Listener<'_>| step.is_short(own) && own.state.age_ms <= step.release_ms;
         // A process may end before it registers.
@@ -78,14 +74,10 @@ pub(super) fn classify(step: &Step<'_>) -> Vec<Option<End>> {
             End::FailedStart
         } else if history.was_dismissed && !is_substitute {
             End::Dismissed
-        } else if is_superseded {
-            End::Superseded
-        } else if history.end() == ConfigEnd::Crash {
+        } else if history.end() == ConfigEnd::Crash && !is_superseded {
             End::Crashed
-        } else if has_successor || is_brief(listener) {
-            End::Routine
         } else {
-            End::Quit
+            End::Stopped
         }
     };
     let all = step.listeners.iter();
@@ -118,21 +110,4 @@ pub(super) fn is_redeployed(step: &Step<'_>, listeners: &[&Listener<'_>]) -> boo
     let present = listeners.iter().filter(|listener| listener.is_present());
     present.count() >= old.len().max(1)
         && old.iter().all(|own| own.is_canary() || !own.is_present())
-}
-
-/// Whether no supervisor or deployment will bring new listeners, of which there have been too few for `lacking_ms`.
-pub(super) fn are_final(step: &Step<'_>, lacking_ms: u64) -> bool {
-    let (mut quiet_ms, mut wait_ms) = (lacking_ms, step.lasting_ms / 2);
-    for listener in &step.listeners {
-        let change_ms = listener.end.map(|_| listener.history.end_ago_ms);
-        quiet_ms = quiet_ms.min(change_ms.unwrap_or(listener.state.age_ms));
-        wait_ms = wait_ms.max(match (listener.end, listener.has_version) {
-            // A crash may yet roll the version back.
-            (Some(end), true) if end.is_crash() => step.lasting_ms + step.grace_ms,
-            // Recycling will replace the other workers too.
-            (Some(End::Routine), false) if !step.is_short(listener) => BASELINE_MS,
-            _ => 0,
-        });
-    }
-    quiet_ms >= wait_ms.max(3 * step.grace_ms)
 }

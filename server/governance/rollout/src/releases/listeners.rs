@@ -37,15 +37,10 @@ pub fn merge_censuses(parts: impl IntoIterator<Item = ConfigCensus>) -> ConfigCe
     });
     all.listeners
         .dedup_by(|a, b| (&a.id, &a.user, &a.document) == (&b.id, &b.user, &b.document));
-    let process = |one: &ConfigListenerState| {
-        let process = one.history.as_ref().map(|history| &history.process);
-        (
-            one.user.clone(),
-            process
-                .filter(|id| !id.is_empty())
-                .unwrap_or(&one.id)
-                .clone(),
-        )
+    let process = |own: &ConfigListenerState| {
+        let process = own.history.as_ref().map(|history| &history.process);
+        let id = process.filter(|id| !id.is_empty()).unwrap_or(&own.id);
+        (own.user.clone(), id.clone())
     };
     let present = all.listeners.iter().filter(|one| !one.is_gone);
     let ids = HashSet::<_>::from_iter(present.clone().map(|one| (&one.user, &one.id)));
@@ -71,7 +66,7 @@ pub(super) enum Group {
 
 pub(super) struct Listener<'a> {
     pub(super) state: &'a ConfigListenerState,
-    pub(super) history: Cow<'a, ConfigHistory>,
+    pub(super) history: &'a ConfigHistory,
     /// See [`program`].
     pub(super) program: String,
     pub(super) group: Group,
@@ -109,24 +104,10 @@ impl<'a> Step<'a> {
         let rollout = release.rollout.as_ref();
         let rollout = rollout.map_or(Cow::default(), Cow::Borrowed);
         let (census, step_ms) = (&observation.census, observation.elapsed.judged);
-        let history = |state: &'a ConfigListenerState| match &state.history {
-            Some(history) => Cow::Borrowed(history),
-            None => Cow::Owned(ConfigHistory {
-                sent_ago_ms: state.age_ms.min(step_ms),
-                end: if state.is_gone {
-                    ConfigEnd::Stop
-                } else {
-                    ConfigEnd::None
-                }
-                .into(),
-                ..ConfigHistory::default()
-            }),
-        };
-        // One that is listed although it has gone is among the departures too, unless its member keeps none.
-        let listed = census.listeners.iter();
-        let listed = listed.filter(|state| !state.is_gone || state.history.is_none());
-        let all = listed.chain(&census.departures);
-        let all = Vec::from_iter(all.map(|state| (state, history(state))));
+        // One that is listed although it has gone is among the departures too.
+        let all = census.listeners.iter().filter(|state| !state.is_gone);
+        let all = all.chain(&census.departures);
+        let all = Vec::from_iter(all.filter_map(|state| Some((state, state.history.as_ref()?))));
         let with_version = all.iter().filter(|own| own.0.version == rollout.number);
         let release_ms =
             with_version.fold(step_ms, |ago, (_, history)| history.sent_ago_ms.max(ago));
@@ -251,7 +232,7 @@ impl<'a> Listener<'a> {
 
     /// For how long it has run on what it has, with its instances ready or as they were.
     pub(super) fn steady_ms(&self) -> Option<u64> {
-        let history = &self.history;
+        let history = self.history;
         let since = match history.health() {
             ConfigHealth::Unregistered => history.sent_ago_ms,
             ConfigHealth::NotReady if self.is_as_before => history.sent_ago_ms,
@@ -288,20 +269,10 @@ pub(super) fn program(listener: &ConfigListenerState) -> String {
 pub(super) fn idle_parents(
     listeners: &[ConfigListenerState],
 ) -> impl Fn(&ConfigListenerState) -> bool {
-    let mut hosts = HashMap::<&str, HashMap<_, i64>>::new();
-    for one in listeners.iter().filter(|one| !one.is_gone) {
-        let surplus = hosts
-            .entry(&one.host)
-            .or_default()
-            .entry(one.document.clone())
-            .or_default();
-        *surplus += if one.instances.is_empty() { -1 } else { 1 };
+    let mut surplus = HashMap::<_, i64>::new();
+    let place = |own: &ConfigListenerState| (own.host.clone(), own.document.clone());
+    for own in listeners.iter().filter(|own| !own.is_gone) {
+        *surplus.entry(place(own)).or_default() += if own.instances.is_empty() { -1 } else { 1 };
     }
-    move |one| {
-        one.instances.is_empty()
-            && hosts
-                .get(&*one.host)
-                .and_then(|host| host.get(&one.document))
-                >= Some(&0)
-    }
+    move |own| own.instances.is_empty() && surplus.get(&place(own)) >= Some(&0)
 }

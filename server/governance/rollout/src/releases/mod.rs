@@ -4,12 +4,13 @@
 //! - `record`: what a member notes of a listener; `listeners`: all members' records, as one step sees them;
 //! - `programs`: the verdict by health and by the listeners' `ends`;
 //! - `calls`: the verdict by the calls in `sources`, in one `comparison` of their `measures` with their `past` and the others;
-//! - `silence`: the verdict on instances that stop responding;
+//! - `latency`: the periods that are slow; `silence`: the verdict on instances that stop responding;
 //! - `selection`: the listeners that a step chooses.
 
 mod calls;
 mod comparison;
 mod ends;
+mod latency;
 mod listeners;
 mod measures;
 mod past;
@@ -35,7 +36,7 @@ use self::listeners::Step;
 pub use self::listeners::merge_censuses;
 use self::programs::Shortage;
 pub use self::record::Record;
-pub use self::selection::{WITHIN_ADDRESS, WITHIN_HOST, begin_release, transition};
+pub use self::selection::{Cut, WITHIN_ADDRESS, WITHIN_HOST, begin_release, transition};
 use crate::actions::{DEFAULT_MAX_WAIT, begin};
 use crate::checks::{ACCEPTANCE, Checks, SERVED_CALLS};
 use crate::steps::{Findings, Outcome, decide, enter};
@@ -54,6 +55,9 @@ const MAX_HOLD_MS: u64 = 3_600_000;
 const BASELINE_MS: u64 = 600_000;
 /// Maximum number of the listeners' services that are compared.
 const MAX_SERVICES: usize = 32;
+const NARROWED: &str = "chose fewer listeners, because some were not connected when the step began";
+const WIDENED: &str =
+    "chose more listeners, because too few of the chosen ones are left to judge by";
 
 /// The inputs of one evaluation.
 #[derive(Clone, Debug, Default)]
@@ -89,8 +93,8 @@ pub struct Judge {
     pub looking_ms: u64,
     /// Since which `looking_ms` too few of the chosen listeners have been fit to judge by.
     lacking_since: Option<u64>,
-    /// The latest `looking_ms` at which the chosen listeners' instances had served calls.
-    served_at: Option<u64>,
+    /// Whether the chosen listeners' instances have served calls in any evaluation.
+    has_served: bool,
 }
 
 /// A release at its first step. `first` is the percentage of the listeners that the plan's target has, if it has one.
@@ -151,24 +155,17 @@ pub fn start(
 
 impl Judge {
     /// Judges an active release. The result of a change is for [`transition`].
-    pub fn look(&mut self, release: &ConfigRelease, observation: &Observation) -> Outcome {
+    pub fn look(&mut self, release: &ConfigRelease, observation: &Observation) -> (Outcome, Cut) {
         let rollout = &release.rollout.clone().unwrap_or_default();
         let (step, mut checks) = (Step::new(release, observation), Checks::default());
         let reach = acceptance(&step, &mut checks);
         let shortage = programs::judge(&step, &mut checks);
         let (evidence, calls) = calls::judge(&step, &mut checks);
         // As when the leader's clock steps past all statistics.
-        if evidence.canary.as_ref().is_some_and(|side| side.calls > 0) {
-            self.served_at = Some(self.looking_ms);
-        } else if self
-            .served_at
-            .is_some_and(|at| self.looking_ms - at < step.plan.hold_ms)
-        {
-            checks.note(
-                SERVED_CALLS,
-                State::Pending,
-                "waiting for new calls to the chosen listeners' instances",
-            );
+        let has_calls = evidence.canary.is_some_and(|side| side.calls > 0);
+        self.has_served |= has_calls;
+        if self.has_served && !has_calls {
+            checks.note(SERVED_CALLS, State::Pending, "the canary has had no calls");
         }
         let findings = Findings {
             proof: format!("{reach}; {calls}{}", checks.omissions()),
@@ -183,26 +180,27 @@ impl Judge {
         let lacking_ms = (self.looking_ms - since).min(step.held_ms);
         let mut next = match outcome {
             Outcome::Waiting(next) if next.state() == Running => next,
-            outcome => return outcome,
+            outcome => return (outcome, Cut::Forward),
         };
-        let (state, reason) = match shortage {
-            _ if selection::should_narrow(&step) => (Running, selection::NARROWED.to_owned()),
+        let (state, cut, reason) = match shortage {
+            _ if selection::should_narrow(&step) => (Running, Cut::Back, NARROWED.to_owned()),
             Some(Shortage::Replaceable) if lacking_ms >= step.grace_ms => {
-                (Running, selection::WIDENED.to_owned())
+                (Running, Cut::Forward, WIDENED.to_owned())
             }
             Some(Shortage::Final(why)) => {
                 let reason = format!("nothing is left to judge by: {why}");
-                if !ends::are_final(&step, lacking_ms) {
+                // A supervisor may yet bring new listeners, and a crash may yet roll the version back.
+                if lacking_ms < step.lasting_ms + 2 * step.grace_ms {
                     next.reason = format!("waiting: {reason}");
-                    return Outcome::Waiting(next);
+                    return (Outcome::Waiting(next), Cut::Forward);
                 }
-                (Paused, reason)
+                (Paused, Cut::Forward, reason)
             }
-            _ => return Outcome::Waiting(next),
+            _ => return (Outcome::Waiting(next), Cut::Forward),
         };
         enter(&mut next, state, reason, now_ms);
         self.lacking_since = None;
-        Outcome::Changed(next)
+        (Outcome::Changed(next), cut)
     }
 }
 

@@ -1,17 +1,15 @@
 //! The calls before a release: what is usual for each source, without outages, and which sources were in trouble.
 
-use std::f64::consts::LN_10;
-
 use quorate_traffic::success::DROP;
 
+use super::WORSE;
 use super::measures::{Measure, Periods, Series, joined};
-use super::{BASELINE_MS, WORSE};
 use crate::evidence::{FAILING_RATE, MAX_UNSUCCESSFUL};
 use crate::judge::Rate;
 use crate::outages::Outages;
 
 /// Fewer calls cannot even show that less than one in 20 fails.
-pub(super) const MIN_CALLS: u64 = 20;
+const MIN_CALLS: u64 = 20;
 /// Periods are joined until they have so many calls, because fewer cannot show a rate of [`FAILING_RATE`].
 const CALLS_PER_RATE: u64 = 50;
 /// No service usually fails most of its calls.
@@ -19,8 +17,8 @@ const MAX_FAILING_RATE: f64 = 0.5;
 /// Healthy hosts differ by a factor of two or so. That is the uncertainty of a rate with so many bad calls, so the other
 /// hosts never say more than that about one host.
 const BORROWED_BAD_CALLS: f64 = 5.0;
-/// The score at which a source stands out: ln 100. It is low, since a mistake only leaves one source out.
-const OUTLIER_SCORE: f64 = 2.0 * LN_10;
+/// The score at which a source stands out: ln 20. It is low, since a mistake only leaves one source out.
+const OUTLIER_SCORE: f64 = 3.0;
 
 /// The calls of some sources before a release.
 pub(super) struct Past {
@@ -30,12 +28,15 @@ pub(super) struct Past {
     pub(super) outages: Outages,
     /// The share from which the service counts as failing: more than 10% if it always fails nearly that many.
     pub(super) failing_rate: f64,
-    /// Whether it covers enough time. After a restart of all servers, a low score may only show how few calls are known.
-    pub(super) is_long: bool,
+    /// Whether it has enough calls to compare with.
+    is_ample: bool,
+    /// The number of sources that have a past.
+    hosts: usize,
 }
 
 impl Past {
-    pub(super) fn of(periods: &Periods, measure: Measure) -> Self {
+    pub(super) fn of(all: &[&Series<'_>], measure: Measure, min_calls: u64) -> Self {
+        let periods = &pooled(all, |series| &series.before);
         let (mut ratios, mut rest) = (Vec::new(), Rate::default());
         for rate in periods.values() {
             rest = rest.plus(*rate);
@@ -58,35 +59,27 @@ impl Past {
             (_, None) => MAX_UNSUCCESSFUL,
         };
         let outages = Outages::of(periods, failing_rate);
-        let span = periods.keys().next().zip(periods.keys().next_back());
+        let usual = outages.outside(periods);
         Self {
-            usual: outages.outside(periods),
-            is_long: span.is_some_and(|(first, last)| last - first >= BASELINE_MS / 3),
+            is_ample: measure == Measure::Slow || usual.calls >= min_calls.max(MIN_CALLS),
+            hosts: all.iter().filter(|own| !own.before.is_empty()).count(),
+            usual,
             outages,
             failing_rate,
             measure,
         }
     }
 
-    /// The usual rate of some of its sources, if enough calls are known.
+    /// The usual rate of some of its sources, if enough calls are known. Hosts differ, so others stand in only if both are several.
     pub(super) fn of_side(&self, side: &[&Series<'_>]) -> Option<Rate> {
         let own = self.outages.outside(&pooled(side, |series| &series.before));
         let rest = borrowed(self.usual.less(own), side.len(), self.measure);
-        let is_timed = self.measure == Measure::Slow && self.usual.calls > 0;
-        (is_timed || self.usual.calls >= MIN_CALLS).then(|| own.plus(rest))
-    }
-
-    /// The failing rate of sources with this usual one, which is higher if they were near the service's before.
-    pub(super) fn failing_rate_beside(&self, usual: Rate) -> f64 {
-        match usual.ratio() >= self.failing_rate / 2.0 {
-            true => self.failing_rate.max(raised(usual.ratio(), WORSE)),
-            false => self.failing_rate,
-        }
+        (self.is_ample && (own.calls > 0 || self.hosts.min(side.len()) > 1)).then(|| own.plus(rest))
     }
 }
 
 /// The part of other hosts' calls that can stand for the past of so many hosts.
-pub(super) fn borrowed(others: Rate, hosts: usize, measure: Measure) -> Rate {
+fn borrowed(others: Rate, hosts: usize, measure: Measure) -> Rate {
     let calls = BORROWED_BAD_CALLS * hosts as f64 / others.ratio().max(measure.tolerance());
     Rate::with_ratio(others.calls.min(calls as u64), others.ratio())
 }

@@ -17,14 +17,13 @@ use crate::steps::time;
 
 /// Downtimes that are shorter than the grace count from so many on.
 const MIN_SHORT_DOWNTIMES: usize = 3;
-/// Fewer orderly stops are never held against a version.
-const MIN_STOPS: u64 = 3;
+/// A program that has had so many crashes before the release does not wait after a further one.
+const USUAL_CRASHES: u64 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Down,
     Crash,
-    Stop,
 }
 
 /// Too few of the chosen listeners are left to judge by.
@@ -42,22 +41,15 @@ struct Program<'a> {
 }
 
 pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> Option<Shortage> {
-    let health = Vec::from_iter(
-        step.chosen()
-            .map(|own| (own.history.health(), own.is_as_before)),
-    );
-    let mut registered = health
-        .iter()
-        .filter(|own| own.0 != ConfigHealth::Unregistered);
-    let all = registered.clone().count();
-    let up = health
-        .iter()
-        .filter(|own| own.0 == ConfigHealth::Up)
-        .count();
+    let health = |own: &&Listener<'_>| own.history.health();
+    let mut registered = Vec::from_iter(step.chosen());
+    registered.retain(|own| health(own) != ConfigHealth::Unregistered);
+    let up = step.chosen().filter(|own| health(own) == ConfigHealth::Up);
+    let (up, all) = (up.count(), registered.len());
     if all == 0 {
         let why = "no chosen listener has registered an instance";
         checks.note(HEALTH, State::NotChecked, why);
-    } else if up == 0 && registered.all(|own| own.1) {
+    } else if up == 0 && registered.iter().all(|own| own.is_as_before) {
         let why = "the chosen listeners' instances were not up before either";
         checks.note(HEALTH, State::NotChecked, why);
     } else {
@@ -114,11 +106,10 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> Option<Shortage> {
 
 impl<'a> Program<'a> {
     fn new(step: &'a Step<'a>, name: &'a str) -> Self {
-        let listeners = Vec::from_iter(step.listeners.iter().filter(|own| own.program == name));
         Self {
             step,
             name,
-            listeners,
+            listeners: Vec::from_iter(step.listeners.iter().filter(|own| own.program == name)),
         }
     }
 
@@ -186,7 +177,7 @@ impl<'a> Program<'a> {
 
     /// When a listener had incidents of a kind. Only a suspect's must be certain.
     fn incidents(&self, listener: &Listener<'a>, kind: Kind, is_suspect: bool) -> Vec<u64> {
-        let history = &listener.history;
+        let history = listener.history;
         let grace_ms = if is_suspect { self.step.grace_ms } else { 0 };
         let is_counted = match (kind, listener.end) {
             (Kind::Down, _) => {
@@ -204,7 +195,6 @@ impl<'a> Program<'a> {
             (Kind::Crash, Some(end)) => {
                 end.is_crash() || (!is_suspect && self.step.is_short(listener))
             }
-            (Kind::Stop, Some(end)) => end == End::Quit || !is_suspect,
         };
         Vec::from_iter(Some(history.end_ago_ms).filter(|ago| is_counted && *ago >= grace_ms))
     }
@@ -219,7 +209,7 @@ impl<'a> Program<'a> {
     ) -> (Incidents, u64) {
         let (mut sum, mut slots, mut times) = (Incidents::default(), HashSet::new(), Vec::new());
         for one in listeners {
-            let history = &one.history;
+            let history = one.history;
             let start = match is_suspect {
                 true => from.min(history.sent_ago_ms),
                 false => from.min(one.state.age_ms),
@@ -242,30 +232,6 @@ impl<'a> Program<'a> {
         (sum, times.into_iter().max().unwrap_or(0))
     }
 
-    /// How long a witness must have run: the hold, unless the program's processes never ran that long.
-    fn required_ms(&self) -> u64 {
-        let (hold_ms, release_ms) = (self.step.plan.hold_ms, self.step.release_ms);
-        let stops = self
-            .listeners
-            .iter()
-            .filter(|own| own.history.end() == ConfigEnd::Stop);
-        let median_life = |is_counted: &dyn Fn(&Listener<'_>) -> bool| {
-            let counted = stops.clone().filter(|own| is_counted(own));
-            let mut lives = Vec::from_iter(counted.map(|own| own.life_ms()));
-            lives.sort_unstable();
-            (lives.len() as u64 >= MIN_STOPS).then(|| lives[lives.len() / 2])
-        };
-        let is_recycled = self.listeners.iter().all(|own| {
-            let end_ms = own.history.end_ago_ms.max(release_ms);
-            end_ms >= release_ms + BASELINE_MS / 2 || own.state.age_ms < end_ms + 2 * hold_ms
-        });
-        // A version that ends them much sooner than that is not excused.
-        let with_version = median_life(&|one| one.has_version);
-        median_life(&|one| one.history.end_ago_ms > release_ms)
-            .filter(|usual| is_recycled && with_version.is_none_or(|life| 3 * life >= 2 * usual))
-            .map_or(hold_ms, |usual| (usual / 4).min(hold_ms))
-    }
-
     /// `programs` are judged in all.
     fn judge_incidents(&self, programs: usize, checks: &mut Checks) {
         let (step, name) = (self.step, self.name);
@@ -277,21 +243,14 @@ impl<'a> Program<'a> {
             false => (canary.clone(), others.clone()),
         };
         // Without siblings, the other programs show an outage.
-        let mut bystanders = Vec::from_iter(
-            step.listeners
-                .iter()
-                .filter(|other| other.group != Group::Fresh && !other.state.instances.is_empty()),
-        );
-        bystanders.retain(|_| siblings.is_empty());
+        let mut bystanders = Vec::from_iter(step.listeners.iter().filter(|_| siblings.is_empty()));
+        bystanders.retain(|other| other.group != Group::Fresh && !other.state.instances.is_empty());
         let now = (step.step_ms, 0);
         let before = (step.release_ms + BASELINE_MS, step.release_ms + 1);
-        // Deployments stop processes at any rate, and in the order of a target's zone or label.
-        let has_target = step.listeners.iter().any(|one| one.state.is_targeted);
 
         for (kind, check, verb) in [
             (Kind::Down, HEALTH, "gone down"),
             (Kind::Crash, EXITS, "crashed"),
-            (Kind::Stop, EXITS, "stopped"),
         ] {
             let (usual, _) = self.tally(&self.listeners, kind, before, false);
             let compare = |window| {
@@ -301,8 +260,6 @@ impl<'a> Program<'a> {
                 let chance = match kind {
                     _ if !own.is_one_sided(theirs) => 1.0,
                     Kind::Down if !own.is_one_sided(elsewhere) => 1.0,
-                    Kind::Stop if own.count < MIN_STOPS || siblings.is_empty() || has_target => 1.0,
-                    Kind::Stop => own.chance(theirs, 0),
                     _ => own
                         .chance(theirs, USUAL_GAP_MS)
                         .max(own.chance(usual, USUAL_GAP_MS)),
@@ -310,8 +267,8 @@ impl<'a> Program<'a> {
                 (own, theirs, chance)
             };
             let (own, theirs, chance) = compare(now);
-            let is_suspicious = kind != Kind::Stop
-                && compare((step.step_ms.min(step.lasting_ms), 0)).2 < SUSPICIOUS_CHANCE;
+            let is_suspicious =
+                compare((step.step_ms.min(step.lasting_ms), 0)).2 < SUSPICIOUS_CHANCE;
             let (all, first_ms) = self.tally(&canary, kind, now, true);
             let has_recovered = |one: &&Listener<'_>| match kind {
                 Kind::Down => {
@@ -320,8 +277,7 @@ impl<'a> Program<'a> {
                 }
                 _ => step.has_lasted(one) || one.end == Some(End::Dismissed),
             };
-            let is_lasting = kind != Kind::Stop
-                && first_ms >= step.lasting_ms
+            let is_lasting = first_ms >= step.lasting_ms
                 && !canary.iter().any(has_recovered)
                 && all.is_one_sided(self.tally(&others, kind, now, false).0)
                 && all.chance(usual, USUAL_GAP_MS) < SUSPICIOUS_CHANCE;
@@ -332,7 +288,7 @@ impl<'a> Program<'a> {
             let is_unproven = kind == Kind::Crash
                 && early.count * 2 > own.processes
                 && own.is_one_sided(theirs)
-                && usual.count < MIN_STOPS;
+                && usual.count < USUAL_CRASHES;
             let subject = format!("chosen listeners of {name} have {verb}");
             let mut counts = format!("{subject} {}", times(own.count));
             if !siblings.is_empty() {
@@ -351,14 +307,14 @@ impl<'a> Program<'a> {
     }
 
     fn judge_witnesses(&self, checks: &mut Checks) {
-        let (step, name, required_ms) = (self.step, self.name, self.required_ms());
+        let (step, name, hold_ms) = (self.step, self.name, self.step.plan.hold_ms);
         let canary = self.of(&[Group::Fresh, Group::Veteran]);
         let count = |is_counted: &dyn Fn(&Listener<'_>) -> bool| {
             canary.iter().filter(|own| is_counted(own)).count()
         };
         let present = count(&|own| own.is_present());
         let unready = count(&|own| own.is_present() && own.steady_ms().is_none());
-        let witnesses = count(&|own| own.is_in_force() && own.steady_ms() >= Some(required_ms));
+        let witnesses = count(&|own| own.is_in_force() && own.steady_ms() >= Some(hold_ms));
         // Under autoscaling some are always young. In a long step, those that have stopped after a whole hold make up for them.
         let retired =
             count(&|own| own.end.is_some_and(|end| !end.is_crash()) && step.has_lasted(own));
@@ -368,8 +324,8 @@ impl<'a> Program<'a> {
             let why = format!("the instances of {unready} {chosen} are not up");
             checks.note(HEALTH, State::Pending, why);
         } else if (witnesses + retired) * 4 < (present + retired) * 3 {
-            let required = time(required_ms);
-            let why = format!("only {witnesses} {chosen} have kept running for {required}");
+            let hold = time(hold_ms);
+            let why = format!("only {witnesses} {chosen} have kept running for {hold}");
             checks.note(EXITS, State::Pending, why);
         } else if self.living().count() > 0 && self.living().all(|own| own.is_down()) {
             let why = format!("every instance of {name} is down");

@@ -154,14 +154,10 @@ impl Record {
         if calls > 0 || judged > 0 {
             if self.samples.len() >= MAX_SAMPLES {
                 // Some from before its version stay, to be compared with.
-                let earlier = self
-                    .samples
-                    .partition_point(|(at, ..)| Some(*at) < self.sent.map(|(_, at)| at));
-                self.samples.remove(if earlier <= MAX_SAMPLES / 3 {
-                    earlier
-                } else {
-                    0
-                });
+                let sent = self.sent.map(|(_, at)| at);
+                let earlier = self.samples.partition_point(|(at, _)| Some(*at) < sent);
+                let oldest = Some(earlier).filter(|count| *count <= MAX_SAMPLES / 3);
+                self.samples.remove(oldest.unwrap_or(0));
             }
             self.samples.push_back((
                 now,
@@ -225,10 +221,7 @@ impl Record {
             ago_ms: ago(*start),
             length_ms: end.unwrap_or(last).saturating_sub(*start),
         });
-        let samples = self
-            .samples
-            .iter()
-            .filter(|_| with_calls && absence.is_none());
+        let samples = self.samples.iter().filter(|_| with_calls);
         let calls = samples.map(
             |(at, [calls, failures, judged, unsuccessful])| ConfigCalls {
                 // Only the share that succeeds is kept, and only where it says more.

@@ -24,11 +24,15 @@ const MAX_EVENTS: usize = 20;
 const MAX_PROGRAMS: usize = 64;
 /// A younger listener may be a script that reads the document once.
 const MIN_PROGRAM_AGE_MS: u64 = 60_000;
-/// The reason of the event with which a step's cut moves back.
-pub(super) const NARROWED: &str =
-    "chose fewer listeners, because some were not connected when the step began";
-pub(super) const WIDENED: &str =
-    "chose more listeners, because too few of the chosen ones are left to judge by";
+
+/// The direction in which a transition may move the cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cut {
+    /// The chosen listeners stay chosen.
+    Forward,
+    /// The step's listeners are chosen anew.
+    Back,
+}
 
 pub(super) fn is_chosen(release: &ConfigRelease, listener: &ConfigListenerState) -> bool {
     listener.is_targeted || listener.bucket < release.cut
@@ -72,7 +76,7 @@ pub fn begin_release(
 /// Gives an active release its next state. `listeners` are needed unless it pauses or ends.
 pub fn transition(
     release: &mut ConfigRelease,
-    mut next: Rollout,
+    (mut next, cut): (Rollout, Cut),
     listeners: &[ConfigListenerState],
 ) {
     let old = release.rollout.take().unwrap_or_default();
@@ -82,18 +86,15 @@ pub fn transition(
     next.events
         .drain(..next.events.len().saturating_sub(MAX_EVENTS));
     let (step, percent) = (next.step, next.percent());
-    let is_narrowed = next.reason == NARROWED;
     release.rollout = Some(next);
     if !is_new {
         return;
     }
-    if is_narrowed {
+    if cut == Cut::Back {
         return narrow(release, percent, listeners);
     }
     let wanted = if step != old.step {
-        if old.plan.is_some_and(|plan| plan.judges_last_step) {
-            release.previous_cut = release.cut;
-        }
+        release.previous_cut = release.cut;
         if percent >= 100 {
             release.cut = u64::MAX;
         }
@@ -114,9 +115,7 @@ fn narrow(release: &mut ConfigRelease, percent: u32, listeners: &[ConfigListener
 
 /// Whether the judge may move the cut within this step. An operator's target stays as it is.
 fn is_adjustable(step: &Step<'_>) -> bool {
-    step.plan.judges_last_step
-        && step.rollout.state() == RolloutState::Running
-        && !(step.rollout.step == 0 && has_target(step.release))
+    step.rollout.step > 0 || !has_target(step.release)
 }
 
 /// Whether listeners that were disconnected at the step's choice have taken it over its share, by half or more.
@@ -187,11 +186,7 @@ fn choose(release: &mut ConfigRelease, wanted: Option<usize>, listeners: &[Confi
     (release.expected_canary, release.expected_stable) =
         (chosen as u32, (present.len() - chosen) as u32);
 
-    let plan = release
-        .rollout
-        .as_ref()
-        .and_then(|rollout| rollout.plan.as_ref());
-    if let Some(plan) = plan.filter(|plan| plan.judges_last_step) {
+    if let Some(plan) = release.rollout.iter().find_map(|own| own.plan.as_ref()) {
         let settled = present
             .iter()
             .filter(|one| one.age_ms >= plan.hold_ms.min(MIN_PROGRAM_AGE_MS));

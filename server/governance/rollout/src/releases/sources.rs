@@ -12,8 +12,6 @@ use super::listeners::{Group, Listener, Step};
 use super::silence::SHARE_INTERVALS;
 use crate::checks::{MADE_CALLS, SERVED_CALLS};
 
-/// In thin traffic, the last calls before a version may be so many intervals earlier.
-const PRIOR_INTERVALS: u64 = 3;
 /// A report reaches a server up to this long after its interval.
 pub(super) const REPORT_DELAY_MS: u64 = 1_000;
 
@@ -27,8 +25,6 @@ pub(super) struct Source {
     pub(super) before: Vec<TrafficPoint>,
     /// Whether it had no calls before the release.
     pub(super) is_new: bool,
-    /// The last calls before the source was sent its version, also in a later step.
-    pub(super) prior: Vec<TrafficPoint>,
     /// All calls since shortly before the step.
     pub(super) recent: Vec<TrafficPoint>,
 }
@@ -40,8 +36,8 @@ pub(super) struct Subject<'a> {
     pub(super) name: String,
     pub(super) sources: Vec<Source>,
     pub(super) ejected: Vec<&'a str>,
-    /// Whether `min_calls` applies whatever the traffic, if there are siblings.
-    pub(super) needs_min_calls: bool,
+    /// The number of calls that a step needs.
+    pub(super) min_calls: u64,
     /// Whether the instances report these calls, and not their callers.
     pub(super) is_self_reported: bool,
     /// Whether its calls are in the totals. Several subjects can have the same calls.
@@ -61,16 +57,6 @@ pub(super) fn services(step: &Step<'_>) -> Vec<ServiceKey> {
 }
 
 impl Subject<'_> {
-    /// Whether its known calls begin well after the release has, as after a restart of all servers.
-    pub(super) fn has_lost_past(&self) -> bool {
-        let step = self.step;
-        let ago_ms = step
-            .release_ms
-            .saturating_sub(step.lasting_ms / 2 + step.grace_ms);
-        let is_later = |point: &TrafficPoint| point.from_ms + ago_ms > step.observation.now_ms;
-        self.points().all(is_later)
-    }
-
     pub(super) fn points(&self) -> impl Iterator<Item = &TrafficPoint> {
         let sources = self.sources.iter();
         sources.flat_map(|source| source.before.iter().chain(&source.since))
@@ -86,22 +72,18 @@ impl Source {
         points: &[TrafficPoint],
     ) -> Self {
         let (now_ms, interval_ms) = (step.observation.now_ms, step.observation.interval_ms);
-        let ending = |ago_ms: u64, length_ms: u64| {
+        let ending = |ago_ms: u64| {
             let end_ms = now_ms.saturating_sub(ago_ms);
-            let ends = (end_ms + 1).saturating_sub(length_ms)..=end_ms;
-            Vec::from_iter(
-                points
-                    .iter()
-                    .filter(|point| ends.contains(&point.to_ms))
-                    .copied(),
-            )
+            let ends = (end_ms + 1).saturating_sub(BASELINE_MS)..=end_ms;
+            let within = points.iter().filter(|point| ends.contains(&point.to_ms));
+            Vec::from_iter(within.copied())
         };
         let chosen = || listeners.iter().filter(|listener| listener.has_version);
-        let mut before = ending(step.release_ms, BASELINE_MS);
+        let mut before = ending(step.release_ms);
         let is_new = before.is_empty();
         if is_new {
             let sent = chosen().map(|listener| listener.history.sent_ago_ms);
-            before = ending(sent.fold(step.step_ms, u64::max), BASELINE_MS);
+            before = ending(sent.fold(step.step_ms, u64::max));
         }
         let groups = chosen().filter(|listener| listener.is_present());
         let group = groups
@@ -109,21 +91,19 @@ impl Source {
             .min_by_key(|group| *group as u8);
         let group = group.unwrap_or(Group::Other);
         let own = listeners.iter().filter(|listener| listener.group == group);
-        let times = own.filter_map(|own| Some((own.steady_ms()?, own.history.sent_ago_ms)));
         let mut source = Self {
             id: id.to_owned(),
             group: Group::Other,
             before,
             is_new,
             since: Vec::new(),
-            prior: Vec::new(),
             recent: Vec::new(),
         };
-        let Some((mut steady_ms, sent_ms)) = times.max() else {
+        let Some(mut steady_ms) = own.filter_map(|own| own.steady_ms()).max() else {
             return source;
         };
         // A crash is judged as one, and not by the calls that it fails too.
-        for history in listeners.iter().map(|listener| &listener.history) {
+        for history in listeners.iter().map(|listener| listener.history) {
             if history.end() == ConfigEnd::Crash {
                 steady_ms = steady_ms.min(history.end_ago_ms.saturating_sub(step.grace_ms));
             }
@@ -133,13 +113,9 @@ impl Source {
             + REPORT_DELAY_MS.min(interval_ms);
         let since = points.iter().filter(|point| point.from_ms >= from_ms);
         (source.group, source.since) = (group, since.copied().collect());
-        source.prior = ending(sent_ms, PRIOR_INTERVALS * interval_ms);
-        let recent_ms = SHARE_INTERVALS * interval_ms + step.step_ms;
-        source.recent.extend(
-            points
-                .iter()
-                .filter(|point| point.to_ms + recent_ms > now_ms),
-        );
+        let recent_ms = now_ms.saturating_sub(SHARE_INTERVALS * interval_ms + step.step_ms);
+        let recent = points.iter().filter(|point| point.to_ms > recent_ms);
+        source.recent.extend(recent);
         source
     }
 }
@@ -147,29 +123,22 @@ impl Source {
 pub(super) fn served<'a>(step: &'a Step<'a>) -> Vec<Subject<'a>> {
     let mut services = BTreeMap::<_, BTreeMap<_, Vec<_>>>::new();
     for listener in &step.listeners {
-        for one in &listener.state.instances {
-            if let (Ok(service), Some(instance)) =
-                (convert::service_key(one.service.as_ref()), &one.instance)
-            {
+        for own in &listener.state.instances {
+            let service = convert::service_key(own.service.as_ref()).ok();
+            if let Some((service, instance)) = service.zip(own.instance.as_ref()) {
                 let endpoints = services.entry(service).or_default();
-                endpoints
-                    .entry(worker::endpoint_id(&instance.id))
-                    .or_default()
-                    .push(listener);
+                let id = worker::endpoint_id(&instance.id);
+                endpoints.entry(id).or_default().push(listener);
             }
         }
     }
-    let subjects = step
-        .observation
-        .calls
-        .iter()
+    let subjects = (step.observation.calls.iter())
         .flat_map(|one| [(one, false), (one, true)])
         .filter_map(|((service, statistics), is_self_reported)| {
             let views = [&statistics.rows, &statistics.served];
             let [called, served] = views.map(|rows| {
-                rows.iter()
-                    .map(|row| success::of_row(row).calls)
-                    .fold(0, u64::saturating_add)
+                let calls = rows.iter().map(|row| success::of_row(row).calls);
+                calls.fold(0, u64::saturating_add)
             });
             let rows = views[usize::from(is_self_reported)].iter();
             let rows = BTreeMap::from_iter(rows.map(|row| (&*row.instance, &row.series[..])));
@@ -183,12 +152,13 @@ pub(super) fn served<'a>(step: &'a Step<'a>) -> Vec<Subject<'a>> {
                 let listeners = endpoints.get(id).map_or(&[][..], Vec::as_slice);
                 Source::new(step, id, listeners, rows.get(id).unwrap_or(&&[][..]))
             });
+            let is_shown = is_self_reported == (served / 2 >= called);
             Some(Subject {
                 step,
                 check: SERVED_CALLS,
-                needs_min_calls: false,
+                min_calls: step.plan.min_calls * u64::from(is_shown),
                 is_self_reported,
-                is_shown: is_self_reported == (served / 2 >= called),
+                is_shown,
                 name: format!("calls to {service}"),
                 sources: sources.collect(),
                 ejected: statistics.ejections.iter().map(|one| &*one.id).collect(),
@@ -200,7 +170,7 @@ pub(super) fn served<'a>(step: &'a Step<'a>) -> Vec<Subject<'a>> {
 pub(super) fn made<'a>(step: &'a Step<'a>) -> Vec<Subject<'a>> {
     let (now_ms, interval_ms) = (step.observation.now_ms, step.observation.interval_ms.max(1));
     let mut programs = BTreeMap::<_, BTreeMap<_, _>>::new();
-    for one in step.listeners.iter().filter(|one| one.is_present()) {
+    for one in &step.listeners {
         let points = one.history.calls.iter().map(|sample| {
             let from_ms = now_ms.saturating_sub(sample.ago_ms) / interval_ms * interval_ms;
             TrafficPoint {
@@ -214,18 +184,24 @@ pub(super) fn made<'a>(step: &'a Step<'a>) -> Vec<Subject<'a>> {
         });
         let mut source = Source::new(step, &one.state.host, &[one], &Vec::from_iter(points));
         let hosts = programs.entry(&one.program).or_default();
-        let key = (&one.state.host, source.group as u8);
+        // The calls of a process that has ended are the past of its successor, which comes earlier in the census.
+        let host = &one.state.host;
+        let successor = hosts.range((host, 0)..=(host, u8::MAX)).next();
+        let key = match successor.filter(|_| !one.is_present()) {
+            Some((key, _)) => *key,
+            None => (host, source.group as u8),
+        };
         if let Some::<Source>(sibling) = hosts.remove(&key) {
+            source.group = sibling.group;
             source.since.extend(sibling.since);
             source.before.extend(sibling.before);
-            source.prior.extend(sibling.prior);
         }
         hosts.insert(key, source);
     }
     let subjects = programs.into_iter().map(|(name, sources)| Subject {
         step,
         check: MADE_CALLS,
-        needs_min_calls: false,
+        min_calls: 0,
         is_self_reported: false,
         is_shown: true,
         name: format!("calls from {name}"),

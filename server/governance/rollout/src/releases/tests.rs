@@ -157,13 +157,17 @@ impl Fleet {
                 now_ms: self.now,
             };
             self.judge.looking_ms += INTERVAL;
-            if let Outcome::Changed(next) = self.judge.look(&self.release, &observation) {
+            if let (Outcome::Changed(next), cut) = self.judge.look(&self.release, &observation) {
                 let event = format!("{}: {}", crate::state_name(next.state()), next.reason);
                 if next.step != self.release.rollout.as_ref().unwrap().step {
                     self.step_began = self.now;
                 }
                 self.hold_began = self.now;
-                transition(&mut self.release, next, &observation.census.listeners);
+                transition(
+                    &mut self.release,
+                    (next, cut),
+                    &observation.census.listeners,
+                );
                 self.push();
                 return event;
             }
@@ -178,7 +182,11 @@ impl Fleet {
             &Signature::default(),
         );
         let listeners = self.census().listeners;
-        transition(&mut self.release, resumed.unwrap(), &listeners);
+        transition(
+            &mut self.release,
+            (resumed.unwrap(), Cut::Forward),
+            &listeners,
+        );
     }
 
     #[track_caller]

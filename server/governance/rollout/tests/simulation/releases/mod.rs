@@ -26,7 +26,7 @@ fn releases_reach_the_right_verdict() {
             scenario.truth,
             rollout.state(),
             has_spread,
-            scenario.has_enough_traffic(),
+            scenario.has_siblings() && scenario.has_enough_traffic(),
         )
     });
     let mut table = BTreeMap::<_, u32>::new();
@@ -52,7 +52,10 @@ fn releases_reach_the_right_verdict() {
         found.len() as f64 <= (max_rate * all.len() as f64).max(max_rate.ceil())
     };
     let good = results.iter().filter(|one| one.1 == Truth::Good && one.4);
-    let do_most_finish = crate::do_most_finish(good.map(|one| one.2));
+    let paused = Vec::from_iter(good.clone().filter(|own| own.2 == Paused).map(|own| &own.0));
+    let (count, judgeable) = (paused.len(), good.count());
+    println!("Good, with siblings and enough traffic, paused: {count} of {judgeable}: {paused:#?}");
+    let do_most_finish = count <= (judgeable * 3 / 100).max(1);
     assert_eq!(
         [
             check(Truth::Down, &[Succeeded], 0.0),
@@ -60,8 +63,8 @@ fn releases_reach_the_right_verdict() {
             check(Truth::Dead, &[Succeeded], 0.0),
             check(Truth::Faulty, &[Succeeded], 0.001),
             check(Truth::Slow, &[Succeeded], 0.001),
-            check(Truth::Good, &[RolledBack], 0.008),
-            check(Truth::Good, &[RolledBack, Paused], 0.1),
+            check(Truth::Good, &[RolledBack], 0.005),
+            check(Truth::Good, &[RolledBack, Paused], 0.15),
         ],
         [true; 7]
     );

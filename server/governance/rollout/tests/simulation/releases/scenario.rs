@@ -114,6 +114,11 @@ impl Scenario {
             })
     }
 
+    /// Whether each program has another host to be compared with.
+    pub(crate) fn has_siblings(&self) -> bool {
+        self.programs.iter().all(|program| program.hosts > 1)
+    }
+
     pub(crate) fn new(seed: u64) -> Self {
         use Truth::{Crash, Dead, Down, Faulty, Good};
         let random = &mut Rng::with_seed(seed);

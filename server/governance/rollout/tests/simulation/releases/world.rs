@@ -655,12 +655,16 @@ impl World<'_> {
                 .by_instance(&service, period, observation.now_ms);
             observation.calls.insert(service, statistics);
         }
-        if let Outcome::Changed(next) = self.judge.look(&self.release, &observation) {
+        if let (Outcome::Changed(next), direction) = self.judge.look(&self.release, &observation) {
             let cut = self.release.cut;
             if next.step != rollout.step {
                 (self.step_began, self.killed) = (self.second, Vec::new());
             }
-            releases::transition(&mut self.release, next, &observation.census.listeners);
+            releases::transition(
+                &mut self.release,
+                (next, direction),
+                &observation.census.listeners,
+            );
             self.has_spread |= self.processes.iter().any(|one| {
                 one.ended.is_none()
                     && one.started < self.step_began
