@@ -1,11 +1,12 @@
 // A throwaway server that stands in for an application's cluster.
+import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { createServer, type RequestListener } from 'node:http';
 import timers from 'node:timers/promises';
 import { Hook, rejectOpenClients } from './hook.js';
 import { listen, type Relay, startRelay } from './network.js';
 import { type Client, type Config, type Guard, type KeyValue, type Registration, sdk, type WebServer } from './sdk.js';
-import { checked, type Server, type ServerOptions, startServer } from './server.js';
+import { binaryPath, checked, type Server, type ServerOptions, startServer } from './server.js';
 
 // Taken before a test installs fake timers.
 const sleep = timers.setTimeout;
@@ -16,12 +17,21 @@ const RUNNING = Symbol.for('quorate.sandbox');
 
 const PARTITION_CHECKPOINT = /(__quorate\/partitions\/[^/]+)\/checkpoints\//;
 const PARTITION_WORKER = /(__quorate\/partitions\/[^/]+)\/workers\/(.*)/;
+/** The exit code of `quorate config publish --wait` if a program rejects the version. */
+const REJECTED = 11;
 
 /** The fields of a stub's instance, for selectors and policies. */
 export interface StubOptions {
   zone?: string | undefined;
   version?: string | undefined;
   metadata?: Record<string, string> | undefined;
+}
+
+interface Publication {
+  /** With its namespace. */
+  name: string;
+  content: string;
+  flags: readonly string[];
 }
 
 interface Stub {
@@ -64,6 +74,8 @@ export class Sandbox implements AsyncDisposable {
   readonly #hook: Hook;
   readonly #direct: Client;
   readonly #stubs = new Map<string, Stub>();
+  readonly #publications: Publication[] = [];
+  #keptPublications = 0;
   #kept = { keys: new Map<string, KeyValue>(), stubs: [] as Stub[], registrations: [] as Registration[] };
 
   /** @internal */
@@ -100,6 +112,20 @@ export class Sandbox implements AsyncDisposable {
     this.#stubs.set(service, { id, resources, startAgain: () => this.stub(service, target, options) });
     const action = `list the stub of '${service}', which must match its selector`;
     await this.#untilEach(action, (client) => lists(client, service, id));
+  }
+
+  /**
+   * Publishes a configuration document, in each client's namespace unless `name` is `NAMESPACE/NAME`. `flags` are those
+   * of `quorate config publish`. Rejects if the server refuses the content. A program's validator may still reject it.
+   */
+  async publish(name: string, content: string, flags: readonly string[] = []): Promise<void> {
+    this.#rejectCut();
+    const names = name.includes('/') ? [name] : [...this.#hook.namespaces].map((namespace) => `${namespace}/${name}`);
+    for (const fullName of names) {
+      const publication = { name: fullName, content, flags };
+      await this.#publish(publication);
+      this.#publications.push(publication);
+    }
   }
 
   /** Makes the application lose the lock, leadership or permits of that name. Waits until it holds one. */
@@ -179,12 +205,16 @@ export class Sandbox implements AsyncDisposable {
     await this.#until('each configuration to reconnect', () => !configs.some(isInterrupted));
   }
 
-  /** Records the keys, stubs and registrations that `reset` keeps. Waits for web servers that are still registering. */
+  /**
+   * Records the keys, documents, stubs and registrations that `reset` keeps. Waits for web servers that are still
+   * registering.
+   */
   async checkpoint(): Promise<void> {
     const registering = new Set(this.#hook.created<WebServer>('registered'));
     for (const each of registering) void each.registered.finally(() => registering.delete(each));
     await this.#until('each web server to register', () => registering.size === 0 || this.#relay.isCut);
     const keys = await this.#keys();
+    this.#keptPublications = this.#publications.length;
     this.#kept = { keys, stubs: [...this.#stubs.values()], registrations: this.#hook.created('deregister') };
   }
 
@@ -197,6 +227,7 @@ export class Sandbox implements AsyncDisposable {
     for (const service of this.#stubs.keys()) await this.#removeStub(service);
     await this.#resetRegistrations();
     await this.#resetKeys();
+    await this.#resetDocuments();
     for (const stub of this.#kept.stubs) await stub.startAgain();
   }
 
@@ -218,6 +249,31 @@ export class Sandbox implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  #config(args: string[], content = ''): Promise<void> {
+    const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('QUORATE_')));
+    const command = ['config', ...args, '--endpoints', this.#server.endpoint];
+    return new Promise((resolve, reject) => {
+      const { stdin } = execFile(binaryPath, command, { env }, (error, _, stderr) => {
+        if (error && error.code !== REJECTED) reject(new Error(stderr.trim() || error.message));
+        else resolve();
+      });
+      // The command's exit code says why it has not read its input.
+      stdin?.on('error', () => {}).end(content);
+    });
+  }
+
+  #publish({ name, content, flags }: Publication): Promise<void> {
+    const waiting = ['--wait', `--timeout=${this.timeoutMs}ms`];
+    return this.#config(['publish', '-', `--name=${name}`, ...flags, ...waiting], content);
+  }
+
+  async #resetDocuments(): Promise<void> {
+    const changed = new Set(this.#publications.splice(this.#keptPublications).map(({ name }) => name));
+    // A purge also drops the test's schema, parents and history.
+    for (const name of changed) await this.#config(['delete', name, '--purge', '--force', '--yes']);
+    for (const kept of this.#publications) if (changed.has(kept.name)) await this.#publish(kept);
   }
 
   async #removeStub(service: string): Promise<void> {

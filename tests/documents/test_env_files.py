@@ -7,7 +7,10 @@ import io
 import json
 import os
 import random
+import shlex
+import subprocess
 
+import quorate
 from documents_support import KEY, config, failure, key_flags, publish
 from dotenv.parser import parse_stream
 from migration_support import Nacos, cluster
@@ -60,7 +63,42 @@ def test_generated_files_have_the_values_of_python_dotenv_also_when_they_are_wri
         assert put(server, "b.env", content=text, secrets={"s": secret}, inherits=parents)
         written = json.loads(server.http("/v1/configs/b.env/content")[1])["content"]
         assert by_dotenv(written) == expected | {"S": secret} | ({"BASE": "1"} if parents else {}), written
-        assert parents or written.endswith(" # kept")
+        assert written.endswith(" # kept")
+
+
+def test_a_merged_file_gives_each_reader_the_variables_of_its_files(servers, tmp_path):
+    """ENV_READERS has further commands, one on each line, which print the variables of the file in their last argument."""
+    server = servers.start("serve")
+    readers = [["sh", "-c", '. "$0"; export -p'], ["sh", "-ac", '. "$0"; export -p']]
+    readers += [shlex.split(line) for line in os.environ.get("ENV_READERS", "").splitlines()]
+    lines = [r'A="pa\$word"', r"B='\\files\shop'", "export C=1", 'D="$A-${C}" # note', r"E=a\ b", 'A="x\ny"', "C="]
+    for seed in range(int(os.environ.get("ENV_SEEDS", "100")) // 10):
+        parent, heir = ("\n".join(random.Random(2 * seed + side).choices(lines, k=3)) for side in range(2))
+        assert put(server, "base.env", content=parent)
+        assert put(server, ".env", content="\ufeff" + heir, inherits=["base.env"])
+        (tmp_path / "merged").write_text(json.loads(server.http("/v1/configs/.env/content")[1])["content"])
+        (tmp_path / "files").write_text(f"{parent}\n{heir}\n")
+        assert by_dotenv((tmp_path / "merged").read_text()) == values(server, ".env")
+        for reader in readers:
+            merged, files = (
+                subprocess.run([*reader, tmp_path / name], capture_output=True, check=True).stdout
+                for name in ("merged", "files")
+            )
+            assert merged == files, (reader, parent, heir)
+
+
+def test_dot_env_is_a_name_like_any_other(servers, tmp_path):
+    server, source, copy = servers.start("serve"), tmp_path / "source", tmp_path / "copy"
+    (source / "venv/.env").mkdir(parents=True)
+    for name in ".env", ".env.local", "venv/.env/pyvenv.cfg":
+        (source / name).write_text("A=1\n")
+    assert "skipped .env.local" in config(server, "push", source).stderr
+    config(server, "publish", source / ".env.local")
+    assert values(server, ".env") == values(server, ".env.local") == {"A": "1"}
+    config(server, "pull", copy)
+    assert (copy / ".env").read_text() == "A=1\n" and not (copy / "venv").exists()
+    with quorate.Client(server.client, cache_dir=tmp_path / "cache") as client:
+        assert client.config(".env", document=True)["A"] == b"1"
 
 
 def test_a_mistake_has_its_line_and_a_schema_reads_numbers(servers, tmp_path):

@@ -55,3 +55,23 @@ def test_each_user_gets_what_its_rights_allow_and_loses_it_with_them(servers, tm
     config(server, "release", "shop/a.yaml", "--steps", 100, *by("bob"))
     newest = shown(server, "versions", "shop/a.yaml", *by("bob"))[0]
     assert (newest["state"], newest["author"]["user"], newest["approval"]["user"]) == ("current", "bob", "ann")
+
+
+def test_an_earlier_version_needs_the_rights_on_its_former_parent_and_its_secrets(servers, tmp_path, monkeypatch):
+    server = servers.start("serve", *key_flags(servers, KEY))
+    monkeypatch.setenv("QUORATE_PASSWORD", PASSWORD)
+    publish(server, "team/base.yaml", "n: 1")
+    publish(server, "shop/heir.yaml", "m: 1", "--inherit", "team/base.yaml")
+    publish(server, "shop/secret.yaml", "n: 1\nm: ${secret:s}", "--secret", "s=env:QUORATE_PASSWORD")
+    for name in "shop/heir.yaml", "shop/secret.yaml":
+        publish(server, name, "n: 7x", "--inherit", "")
+    enable_auth(server, tmp_path, app="read-config * -n shop")
+
+    def read(user, name):
+        with quorate.Client(server.client, user=user, password=PASSWORD, request_timeout=TIMEOUT) as client:
+            return client.config(name, document=True, validator=lambda values: int(values["n"]))["n"]
+
+    for name in "shop/heir.yaml", "shop/secret.yaml":
+        with pytest.raises(quorate.FailedPreconditionError):
+            read("app", name)
+        assert read("root", name) == b"1"

@@ -1,18 +1,21 @@
 """YAML against libyaml on generated documents.
 
-YAML_SEEDS is the number of documents. With EARLIER_BINARY, a server of that binary must read each in the same way.
+YAML_SEEDS is the number of documents. With EARLIER_BINARY, a server of that binary must read each as one at cluster
+version 8 does. YAML_TEST_SUITE is a checkout of the branch `data` of github.com/yaml/yaml-test-suite.
 """
 
 import json
 import os
 import random
+from pathlib import Path
 
 import pytest
+import quorate
 import yaml
 from documents_support import config, failure, key_flags, publish
 
 LIST = 'hosts: [\n  "a",\n  "b"\n]\n'
-WORDS = ["a", "two words", "1.10", "007", "no", "~", "null", "é订", "http://h:80/p", "a#b", "-x", "${x}"]
+WORDS = ["a", "two words", "1.10", "007", "no", "~", "null", "Null", "é订", "http://h:80/p", "a#b", "-x", "${x}"]
 QUOTED = ["", "a: b", " # ", "[x], {y}", "é\U0001f600", "*a"]
 NOISE = [*"\t\n\r :,-?#&*!|>'\"[]{}%\\\x85\u2028\ufeff", "\n  ", ": ", "- ", "!t", "!!str ", "\n...\n", "<<: "]
 
@@ -104,7 +107,7 @@ def entries(node):
 
 def flat(node, key):
     if isinstance(node, yaml.ScalarNode):
-        is_null = not node.style and node.value in ("~", "null") and not node.tag.endswith(("!str", ":str"))
+        is_null = not node.style and node.value in ("~", "null", "Null", "NULL") and not node.tag.endswith(("!str", ":str"))
         return {key: "" if is_null else node.value}
     if isinstance(node, yaml.SequenceNode):
         children = {f"{key}[{index}]": item for index, item in enumerate(node.value)}
@@ -126,32 +129,94 @@ def values(server, name):
     return json.loads(server.http(f"/v1/configs/{name}/content?values=true")[1])["values"]
 
 
-def by_server(server, text):
+def by_server(server, text, name="a.yaml"):
     body, headers = json.dumps({"content": text}), {"Content-Type": "application/json"}
-    status, said = server.http("/v1/configs/a.yaml", body, method="PUT", headers=headers)
+    status, said = server.http(f"/v1/configs/{name}", body, method="PUT", headers=headers)
     assert status in (200, 400), (text, said)
-    return values(server, "a.yaml") if status == 200 else None
+    return values(server, name) if status == 200 else None
 
 
-def test_generated_documents_have_the_values_of_libyaml(servers):
-    server, earlier = servers.start("serve"), None
-    if binary := os.environ.get("EARLIER_BINARY"):
-        earlier = servers.member("serve")
-        earlier.command[0] = binary
-        earlier.start().wait()
+def generated():
+    """Pairs of an ordinary document and a mistyped one."""
     for seed in range(int(os.environ.get("YAML_SEEDS", "80"))):
         author = Author(seed)
         ordinary = author.document()
-        assert by_libyaml(ordinary), ordinary
-        for text in ordinary, author.mistyped(ordinary):
-            expected, found = by_libyaml(text), by_server(server, text)
-            if earlier:
-                assert by_server(earlier, text) == found, text
-            # Only YAML 1.1 breaks a line at these letters. If YAML 1.2 can read the text, its reading counts.
-            if expected is not None and not {"\x85", "\u2028"} & set(text):
-                assert found is not None, text
-                # The two parsers differ about a block scalar without a last line break.
-                assert found in (expected, by_libyaml(text + "\n")), text
+        yield ordinary, author.mistyped(ordinary)
+
+
+def test_generated_documents_have_the_values_of_libyaml(servers):
+    server = servers.start("serve")
+    for ordinary, mistyped in generated():
+        assert by_server(server, ordinary) == by_libyaml(ordinary) is not None, ordinary
+        expected, found = by_libyaml(mistyped), by_server(server, mistyped)
+        # Only YAML 1.1 breaks a line at these letters, or skips a byte order mark in a document.
+        if None not in (expected, found) and not {"\x85", "\u2028", "\ufeff"} & set(mistyped):
+            assert found == expected, mistyped
+
+
+@pytest.mark.skipif("EARLIER_BINARY" not in os.environ, reason="needs EARLIER_BINARY")
+def test_stored_versions_are_read_as_by_an_earlier_release(servers):
+    server, earlier = servers.start("serve", "--max-cluster-version", "8"), servers.member("serve")
+    earlier.command[0] = os.environ["EARLIER_BINARY"]
+    earlier.start().wait()
+    for texts in generated():
+        assert [by_server(server, text) for text in texts] == [by_server(earlier, text) for text in texts], texts
+
+
+def flat_json(value, key):
+    if not isinstance(value, dict):
+        return {key or "content": value}
+    parts = [flat_json(child, f"{key}.{name}" if key else name) for name, child in value.items()]
+    return {name: child for part in parts for name, child in part.items()} if value or not key else {key: {}}
+
+
+@pytest.mark.skipif("YAML_TEST_SUITE" not in os.environ, reason="needs YAML_TEST_SUITE")
+def test_the_documents_of_the_yaml_test_suite_have_its_values(servers):
+    server, different, count = servers.start("serve"), set(), 0
+    with quorate.Client(server.client) as client:
+        for case in Path(os.environ["YAML_TEST_SUITE"]).glob("[A-Z0-9]*/**/in.json"):
+            try:
+                expected = json.loads(case.read_text())
+            except ValueError:
+                continue
+            # A document is a map or a list.
+            if not isinstance(expected, dict | list) or case.with_name("error").exists():
+                continue
+            count, found = count + 1, None
+            if by_server(server, case.with_name("in.yaml").read_bytes().decode()) is not None:
+                with client.config("a.yaml", document=True, json=True) as config:
+                    found = dict(config.snapshot())
+            if found != flat_json(expected, ""):
+                different.add(str(case.parent.relative_to(os.environ["YAML_TEST_SUITE"])))
+                print(case.parent, case.with_name("in.yaml").read_text(), found, expected, sep="\n")
+    assert count > 150 and different == set(), count
+
+
+#: A text, its values, and those of a version that was stored before cluster version 9.
+CORNERS = [
+    ("a: |\n  b", {"a": "b"}, {"a": "b\n"}),
+    ("a: >\n  b\n  c", {"a": "b c"}, {"a": "b c\n"}),
+    ("a: |\n", {"a": ""}, {"a": "\n"}),
+    ("a: Null\nb: NULL\nc: 'Null'", {"a": "", "b": "", "c": "Null"}, {"a": "Null", "b": "NULL", "c": "Null"}),
+    ('{\n\t"a":\t"\\ud83d\\ude00"\n}', {"a": "\U0001f600"}, None),
+    ('a: "b"#c', None, {"a": "b"}),
+]
+
+
+def test_a_version_keeps_its_values_until_it_is_published_again(servers):
+    server = servers.start("serve", "--max-cluster-version", "8")
+    for number, (text, _, stored) in enumerate(CORNERS):
+        assert by_server(server, text, f"{number}.yaml") == stored, text
+    assert "version 9" in failure(publish(server, ".env", "A=1", check=False))[1]
+    server.stop()
+    server.command.remove("--max-cluster-version")
+    server.command.remove("8")
+    server.start().wait()
+    publish(server, ".env", "A=1")
+    assert "0.yaml" in server.quorate("doctor", check=False).stdout
+    for number, (text, expected, stored) in enumerate(CORNERS):
+        assert stored is None or values(server, f"{number}.yaml") == stored, text
+        assert by_server(server, text, f"{number}.yaml") == expected, text
 
 
 @pytest.mark.parametrize(
@@ -161,26 +226,25 @@ def test_generated_documents_have_the_values_of_libyaml(servers):
         ("a: &x.y 1\nb: *x.y", {"a": "1", "b": "1"}),
         ("a: [::1, ?b]", {"a[0]": "::1", "a[1]": "?b"}),
         ("a: 'b \u2028 c'", {"a": "b \u2028 c"}),
-        ("a: |\n  b", {"a": "b\n"}),
-        # Some ports of libyaml panic on these.
-        (LIST + "a: |\n  b", {"hosts[0]": "a", "hosts[1]": "b", "a": "b"}),
-        (LIST + "a: [!t, b]", {"hosts[0]": "a", "hosts[1]": "b", "a[0]": "", "a[1]": "b"}),
-        (LIST + 'a: "\\', None),
+        # Some parsers panic on these.
+        ("a: [!t, b]", {"a[0]": "", "a[1]": "b"}),
+        ('a: "\\', None),
     ],
 )
-def test_the_corners_of_the_two_parsers(servers, text, expected):
+def test_the_corners_of_yaml_1_2(servers, text, expected):
     assert by_server(servers.start("serve"), text) == expected
 
 
-def test_limits_mistakes_and_secrets_after_a_list_that_only_libyaml_reads(servers):
-    server = servers.start("serve", *key_flags(servers, "ab" * 32))
+@pytest.mark.parametrize("version", ["8", "9"])
+def test_limits_mistakes_and_secrets_after_a_list_that_closes_below_its_key(servers, version):
+    server = servers.start("serve", "--max-cluster-version", version, *key_flags(servers, "ab" * 32))
     bomb = "a0: &a0 [x, x]\n" + "".join(f"a{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n" for n in range(60))
     for rest, message in [
         (bomb, "at most 10000 values"),
         ("a: " + "[" * 500_000, "nested more than 64 deep"),
         ("a: [" + "1," * 400_000 + "]", "at most 10000 values"),
         (f"a: &a {'x' * 500_000}\nb: [{'*a,' * 40}]", "more than 16 MiB"),
-        ("...\n" + "".join(f"%TAG !t{n}! x\n" for n in range(50_000)), "line 4: "),
+        ("...\n" + "".join(f"%TAG !t{n}! x\n" for n in range(50_000)), "line "),
         ("a: &a [*a]", "line 5: an alias is inside its own anchor"),
         ("a: 1\na: 2", "line 6: a: this key is given twice"),
         ("a: 'b\nc: d\n", "line 5: while scanning a quoted scalar"),
@@ -194,7 +258,7 @@ def test_limits_mistakes_and_secrets_after_a_list_that_only_libyaml_reads(server
     assert config(server, "get", "a.yaml", "--effective").stdout == filled
 
 
-def test_a_tab_as_indentation_gets_the_same_hint_from_both_parsers(servers):
+def test_a_tab_as_indentation_gets_a_hint(servers):
     server = servers.start("serve")
     for before in "", LIST:
         for rest in "a:\n\tb: 1\n", "a:\n  b: 1\n\tc: 2\n", "a: |\n  b\n\tc\n", "a: |\n\tb\n":
@@ -203,7 +267,7 @@ def test_a_tab_as_indentation_gets_the_same_hint_from_both_parsers(servers):
         assert "put the value in quotes" in failure(publish(server, "a.yaml", before + "a:\t@b", check=False))[1]
 
 
-def test_a_schema_and_a_policy_may_have_a_list_that_only_libyaml_reads(servers, tmp_path):
+def test_a_schema_and_a_policy_may_have_a_list_that_closes_below_its_key(servers, tmp_path):
     server = servers.start("serve")
     server.quorate(
         "policy", "apply", "-", stdin='service: shop\ncallers:\n  verified: false\n  allow: [\n    "web"\n  ]\n'

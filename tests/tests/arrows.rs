@@ -73,6 +73,7 @@ fn the_client_side_does_not_reach_the_server_side() {
                 "quorate-console",
                 "quorate-traffic",
                 "quorate-xds",
+                "granit-parser",
                 "yaml-rust2",
             ],
         );

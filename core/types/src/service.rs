@@ -29,7 +29,7 @@ impl Slot {
 }
 
 /// A namespace and a service name, both checked: 1 to 255 bytes of letters, digits, `.`, `_`, `-`,
-/// `:`, `/`, `@` or `+`, starting with a letter, a digit or `_`.
+/// `:`, `/`, `@` or `+`, starting with a letter, a digit or `_`. A name may have a `.` before that, like the document `.env`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct ServiceKey {
     namespace: Box<str>,
@@ -47,8 +47,8 @@ impl ServiceKey {
         } else {
             namespace
         };
-        check_name("namespace", namespace)?;
-        check_name("service name", name)?;
+        check_name("namespace", namespace, namespace)?;
+        check_name("service name", name, name.strip_prefix('.').unwrap_or(name))?;
         Ok(Self {
             namespace: namespace.into(),
             name: name.into(),
@@ -95,7 +95,8 @@ impl fmt::Display for ServiceKey {
     }
 }
 
-fn check_name(what: &str, name: &str) -> Result<(), Error> {
+/// `stem` is the part of the name that must start with a letter.
+fn check_name(what: &str, name: &str, stem: &str) -> Result<(), Error> {
     let invalid = |why: String| {
         Err(Error::new(
             ErrorCode::InvalidArgument,
@@ -111,8 +112,7 @@ fn check_name(what: &str, name: &str) -> Result<(), Error> {
             name.len()
         ));
     }
-    let first = name.as_bytes()[0];
-    if !(first.is_ascii_alphanumeric() || first == b'_') {
+    if !stem.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '_') {
         return invalid(format!("{name:?} must start with a letter, a digit or '_'"));
     }
     match name
@@ -164,6 +164,8 @@ mod tests {
             ("caf\u{e9}", "contains"),
             ("a\0b", "contains"),
             ("*", "must start with"),
+            (".", "must start with"),
+            ("../a", "must start with"),
         ] {
             let error = ServiceKey::new("default", name).unwrap_err();
             assert_eq!(error.code(), ErrorCode::InvalidArgument);

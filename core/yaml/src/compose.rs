@@ -11,7 +11,7 @@ use crate::{Error, Limit, Repeats, Rules, Why};
 const BYTES_PER_COPY: usize = 72;
 /// Beyond this many copied bytes, tags are dropped. A directive can make a short tag stand for a long one.
 const MAX_BYTES_WITH_TAGS: usize = 16 << 20;
-pub(crate) const STANDARD_TAGS: &str = "tag:yaml.org,2002:";
+const STANDARD_TAGS: &str = "tag:yaml.org,2002:";
 
 pub(crate) enum Event {
     /// The start of a node, with its anchor and its tag.
@@ -230,6 +230,17 @@ impl Entries {
             }
         }
         Ok(())
+    }
+}
+
+/// A resolved tag as its handle and its suffix.
+pub(crate) fn split_tag(mut tag: String) -> Tag {
+    let mut handles = [STANDARD_TAGS, "!"].into_iter();
+    let handle = handles.find(|handle| tag.starts_with(handle) && tag != "!");
+    let suffix = tag.split_off(handle.map_or(0, str::len));
+    Tag {
+        handle: tag,
+        suffix,
     }
 }
 

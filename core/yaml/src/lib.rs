@@ -1,25 +1,24 @@
 //! The YAML loader of documents, policies, etcd's configuration file and kubeconfigs. Pure.
 //!
 //! ```text
-//! text ── strict (YAML 1.2) ── or, if that rejects it ── libyaml ──> events ── compose ──> nodes
+//! text ── parser ──> events ── compose ──> nodes
 //! ```
 //!
-//! People write what libyaml accepts, such as a list in brackets that closes below its key, and YAML 1.2 forbids some of
-//! that. libyaml in turn rejects some YAML 1.2, and reads a few texts differently. Stored documents depend on the
-//! strict parser's reading, so it comes first.
+//! [`earlier`] has the parsers of the document versions that were stored before cluster version 9.
 //!
 //! Aliases and merge keys are resolved without copying, and counted against the [`Rules`] as if they were copied. So a
 //! caller may walk the result recursively. Scalars stay text, and each caller decides their types.
 
 mod compose;
-mod libyaml;
+pub mod earlier;
 mod node;
-mod strict;
+mod parser;
 
 pub use yaml_rust2::yaml::Hash;
 pub use yaml_rust2::{Yaml, YamlEmitter};
 
 pub use self::node::{Kind, Node, Scalar, Style};
+pub use self::parser::load;
 
 /// The limits of one kind of file, and its treatment of keys.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +31,7 @@ pub struct Rules {
     pub max_size: usize,
     /// Maximum memory for a copy of each anchored value and of each alias.
     pub max_copied_bytes: usize,
-    /// Whether the tokens that wait for a closing bracket are limited to about 60 MiB.
+    /// For [`earlier`]: whether the tokens that wait for a closing bracket are limited to about 60 MiB.
     pub limits_lookahead: bool,
     /// The treatment of a key that a mapping has twice.
     pub repeats: Repeats,
@@ -115,23 +114,5 @@ pub enum Limit {
 impl Why {
     fn at(self, line: usize) -> Error {
         Error { line, why: self }
-    }
-}
-
-/// Reads the root of each of a text's documents, with the first parser that accepts it.
-///
-/// # Errors
-/// A limit, or the mistake of the parser that has read further.
-pub fn load(text: &str, rules: &Rules) -> Result<Vec<Node>, Error> {
-    let first = match strict::load(text, rules) {
-        Ok(documents) => return Ok(documents),
-        // The choice of the parser must not depend on the limits, since a stored text is read with fewer.
-        Err(error) if matches!(error.why, Why::Exceeds(_)) => return Err(error),
-        Err(error) => error,
-    };
-    match libyaml::load(text, rules) {
-        Ok(documents) => Ok(documents),
-        Err(second) if second.line > first.line => Err(second),
-        Err(_) => Err(first),
     }
 }

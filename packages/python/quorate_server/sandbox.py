@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
 import uuid
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
@@ -16,7 +18,7 @@ from quorate._base import BaseClient
 from quorate._config import _BaseConfig
 from quorate._handles import Fenced, Registered
 
-from . import Server
+from . import Server, binary_path
 from ._hook import Hook, reject_open_clients
 from ._network import Relay, serving
 from ._stubs import Application, stub_server
@@ -25,6 +27,9 @@ __all__ = ["Sandbox"]
 
 _PARTITION_CHECKPOINT = re.compile(rb"(__quorate/partitions/[^/]+)/checkpoints/")
 _PARTITION_WORKER = re.compile(rb"(__quorate/partitions/[^/]+)/workers/(.*)")
+
+#: The exit codes of `quorate config publish --wait`.
+_TIMED_OUT, _REJECTED = 8, 11
 
 
 @dataclass
@@ -50,6 +55,8 @@ class Sandbox:
         self._hook = Hook(self._server.endpoint, self._resources.enter_context(serving(self._relay)))
         self._direct = self._resources.enter_context(self._hook.direct_client())
         self._stubs: dict[str, _Stub] = {}
+        #: Each document's full name, its content and its flags.
+        self._publications: list[tuple[str, str, tuple[str, ...]]] = []
         self.checkpoint()
 
     def stub(
@@ -82,6 +89,17 @@ class Sandbox:
             again = partial(self.stub, service, target, zone=zone, version=version, metadata=metadata)
             self._stubs[service] = _Stub(id, resources.pop_all(), again)
         self._until_each(f"list the stub of {service!r}, which must match its selector", partial(_lists, service, id))
+
+    def publish(self, name: str, content: str, *flags: str) -> None:
+        """Publishes a configuration document, in each client's namespace unless `name` is `NAMESPACE/NAME`.
+
+        `flags` are those of `quorate config publish`. Raises `ValueError` if the server refuses the content.
+        A program's validator may still reject it.
+        """
+        self._reject_cut()
+        for full_name in [name] if "/" in name else [f"{namespace}/{name}" for namespace in self._hook.namespaces.copy()]:
+            self._publish(full_name, content, flags)
+            self._publications.append((full_name, content, flags))
 
     def take_away(self, name: str) -> None:
         """Makes this process lose the lock, leadership or permits of that name. Waits until it holds one."""
@@ -159,8 +177,9 @@ class Sandbox:
             self._until("each configuration to reconnect", lambda: not any(map(_is_interrupted, configs)))
 
     def checkpoint(self) -> None:
-        """Records the keys, stubs and registrations that `reset` keeps."""
+        """Records the keys, documents, stubs and registrations that `reset` keeps."""
         self._kept_keys = self._keys()
+        self._kept_publications = len(self._publications)
         self._kept_stubs = list(self._stubs.values())
         self._kept_registrations = self._hook.created(Registered)
 
@@ -174,6 +193,7 @@ class Sandbox:
             self._remove_stub(service)
         self._reset_registrations()
         self._reset_keys()
+        self._reset_documents()
         for stub in self._kept_stubs:
             stub.start_again()
 
@@ -195,6 +215,27 @@ class Sandbox:
 
     def __exit__(self, *exception: object) -> None:
         self.stop()
+
+    def _config(self, *arguments: str, content: str = "") -> None:
+        command = [str(binary_path()), "config", *arguments, "--endpoints", self._server.endpoint]
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("QUORATE_")}
+        done = subprocess.run(command, input=content.encode(), env=environment, capture_output=True, check=False)
+        if done.returncode not in (0, _REJECTED):
+            error = TimeoutError if done.returncode == _TIMED_OUT else ValueError
+            raise error(done.stderr.decode().strip())
+
+    def _publish(self, name: str, content: str, flags: tuple[str, ...]) -> None:
+        self._config("publish", "-", f"--name={name}", *flags, "--wait", f"--timeout={self.timeout}", content=content)
+
+    def _reset_documents(self) -> None:
+        changed = {name for name, _, _ in self._publications[self._kept_publications :]}
+        del self._publications[self._kept_publications :]
+        # A purge also drops the test's schema, parents and history.
+        for name in changed:
+            self._config("delete", name, "--purge", "--force", "--yes")
+        for name, content, flags in self._publications:
+            if name in changed:
+                self._publish(name, content, flags)
 
     def _remove_stub(self, service: str) -> None:
         if stub := self._stubs.pop(service, None):

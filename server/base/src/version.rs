@@ -15,6 +15,8 @@ pub const FLOOR: u32 = 8;
 pub const SUPPORTED: u32 = 9;
 /// The first version whose log has the commands of queues.
 pub const QUEUES: u32 = 9;
+/// The first version whose documents have one YAML parser, and may have a name like `.env`.
+pub const DOCUMENTS: u32 = 9;
 
 /// The peer protocol that members speak at a cluster version.
 pub const fn protocol(version: u32) -> u32 {

@@ -25,7 +25,7 @@ pub fn check_documents(documents: &[ConfigDocument]) -> Vec<Finding> {
         names(documents, |one| one.drift() == drift).map(|listed| {
             warning(
                 code,
-                format!("these documents are read by the rules of release 0.2.0, and {effect} once they are published again: {listed}"),
+                format!("these documents are read by the rules of an earlier release, and {effect} once they are published again: {listed}"),
                 "see the change with 'quorate config publish --name NAME --dry-run', and then publish each",
             )
         })

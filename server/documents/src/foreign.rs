@@ -46,7 +46,7 @@ fn yaml(content: &str) -> Text<'_> {
     Text {
         content,
         format: ConfigFormat::Yaml,
-        rules: ConfigRules::Legacy,
+        rules: ConfigRules::OneParser,
         layer: 0,
         is_limited: true,
     }

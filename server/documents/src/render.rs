@@ -27,7 +27,7 @@ pub(crate) fn splice(format: ConfigFormat, text: &str, sections: &mut [Node]) ->
         out.push_str(text.get(done..span.start)?);
         out.push_str(&match format {
             ConfigFormat::Properties => property(&value, false),
-            ConfigFormat::Env => variable(&value, Quotes::Single),
+            ConfigFormat::Env => variable(&value),
             _ => quoted(&value),
         });
         done = span.end;
@@ -54,21 +54,6 @@ pub(crate) fn render(format: ConfigFormat, tree: &Node) -> String {
                         property(key, true),
                         property(&value.text, false)
                     );
-                }
-            }
-        }
-        (ConfigFormat::Env, Kind::Map(map)) => {
-            for (key, value) in map {
-                if let Kind::Scalar(value) = &value.kind {
-                    let quotes = if value.is_secret {
-                        Quotes::Single
-                    } else {
-                        value.quotes
-                    };
-                    let needs_quotes =
-                        |letter: char| letter.is_whitespace() || "=#".contains(letter);
-                    let mark = if key.contains(needs_quotes) { "'" } else { "" };
-                    let _ = writeln!(out, "{mark}{key}{mark}={}", variable(&value.text, quotes));
                 }
             }
         }
@@ -157,18 +142,14 @@ fn quoted(text: &str) -> String {
     format!("\"{}\"", String::from_iter(escaped))
 }
 
-/// A value of a `.env` file, in these quotes if they can hold it. A shell and Compose expand no `$` in single ones.
-fn variable(text: &str, quotes: Quotes) -> String {
+/// A value of a `.env` file, in single quotes if they can hold it. A shell and Compose expand no `$` in those.
+fn variable(text: &str) -> String {
     // Only some readers know escapes in single quotes.
-    let needs_escapes = text.contains(['\'', '\r']) || text.contains(r"\\") || text.ends_with('\\');
-    match quotes {
-        Quotes::None => text.to_owned(),
-        Quotes::Single if !needs_escapes => format!("'{text}'"),
-        _ => {
-            let text = text.replace('\\', r"\\").replace('"', "\\\"");
-            format!("\"{}\"", text.replace('\r', r"\r"))
-        }
+    if !(text.contains(['\'', '\r']) || text.contains(r"\\") || text.ends_with('\\')) {
+        return format!("'{text}'");
     }
+    let text = text.replace('\\', r"\\").replace('"', "\\\"");
+    format!("\"{}\"", text.replace('\r', r"\r"))
 }
 
 /// In ASCII, since some readers of properties expect Latin-1.

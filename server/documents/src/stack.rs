@@ -148,6 +148,9 @@ impl<'a> Stack<'a> {
         if is_whole && self.secrets.iter().all(BTreeMap::is_empty) {
             return Ok(own.content.to_owned());
         }
+        if own.format == ConfigFormat::Env {
+            return self.concatenated();
+        }
         if is_whole
             && own.rules != ConfigRules::Legacy
             && let Some(text) = self.spliced()?
@@ -173,6 +176,24 @@ impl<'a> Stack<'a> {
             ConfigFormat::Properties => "#---\n",
             _ => "---\n",
         }))
+    }
+
+    /// The layers' files as they were written, with their secrets. Readers of `.env` files disagree about quotes and escapes,
+    /// but in all of them a later line wins.
+    fn concatenated(&self) -> Result<String, Problem> {
+        let mut all = String::new();
+        for text in &self.layers {
+            let mut sections = parse(*text)?;
+            sections.iter_mut().for_each(|own| self.fill(text, own));
+            let filled = splice(text.format, text.content, &mut sections);
+            let filled = filled.as_deref().unwrap_or(text.content);
+            // An empty line also ends a last one that a shell would continue.
+            while !all.is_empty() && !all.ends_with("\n\n") {
+                all.push('\n');
+            }
+            all.push_str(filled.trim_start_matches('\u{feff}'));
+        }
+        Ok(all)
     }
 
     /// `None` unless the result is known to have the right values.
@@ -274,8 +295,13 @@ impl<'a> Stack<'a> {
         let own = self.own();
         let is_plain = self.layers.len() == 1 && !has_secrets;
         let mut newer = self.clone();
-        newer.layers[own.layer].rules = ConfigRules::Sections;
-        if own.rules != ConfigRules::Legacy || (is_plain && !newer.own().has_sections()) {
+        newer.layers[own.layer].rules = ConfigRules::OneParser;
+        let may_differ = match own.rules {
+            ConfigRules::Legacy => !is_plain || newer.own().has_sections(),
+            ConfigRules::Sections => own.format == ConfigFormat::Yaml,
+            ConfigRules::OneParser => false,
+        };
+        if !may_differ {
             return ConfigDrift::None;
         }
         let examples = newer.conditions().unwrap_or_default().examples;

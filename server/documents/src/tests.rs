@@ -10,7 +10,7 @@ pub(crate) fn version(format: ConfigFormat, content: &str) -> ConfigVersion {
     ConfigVersion {
         number: 1,
         format: format.into(),
-        rules: ConfigRules::Sections.into(),
+        rules: ConfigRules::OneParser.into(),
         body: Some(ConfigBody {
             content: content.to_owned(),
             ..Default::default()

@@ -187,3 +187,17 @@ test('a throwaway server stays separate', async () => {
   await other.close();
   await server.stop();
 });
+
+test('a document is published, and a reset forgets or restores it', async () => {
+  await sandbox.publish('shop/kept.yaml', 'limit: 1');
+  await sandbox.checkpoint();
+  const config = await client.config('shop/kept.yaml', { document: true });
+  await sandbox.publish('shop/kept.yaml', 'limit: 2');
+  assert.equal(String(config.get('limit')), '2');
+  await sandbox.publish('.env', 'A=1');
+  await assert.rejects(sandbox.publish('.env', 'A 1'), /line 1/);
+  await sandbox.reset();
+  assert.equal(String(config.get('limit')), '1');
+  await assert.rejects(client.config('.env', { document: true }), { code: 'not_found' });
+  config.close();
+});

@@ -202,3 +202,27 @@ def test_restoring_does_not_get_slower_with_each_cut(quorate_sandbox, monkeypatc
         quorate_sandbox.cut()
         quorate_sandbox.restore()
     assert client.discover("pricing").freshness.state == "live"
+
+
+@pytest.mark.parametrize("attempt", range(2))
+def test_a_document_is_published_and_forgotten(quorate_sandbox, attempt):
+    with pytest.raises(quorate.NotFoundError):
+        client.config(".env", document=True)
+    quorate_sandbox.publish("base.env", "POOL=4")
+    quorate_sandbox.publish(".env", "LIMIT=1", "--inherit", "base.env")
+    with client.config(".env", document=True, validator=lambda values: int(values["LIMIT"])) as config:
+        quorate_sandbox.publish(".env", f"LIMIT={2 + attempt}")
+        assert (config["POOL"], int(config["LIMIT"])) == (b"4", 2 + attempt)
+        quorate_sandbox.publish(".env", "LIMIT=7x")
+        assert config.rejection
+    with pytest.raises(ValueError, match="line 1"):
+        quorate_sandbox.publish(".env", "LIMIT 1")
+
+
+def test_a_reset_restores_a_document_of_the_checkpoint(quorate_sandbox):
+    quorate_sandbox.publish("shop/kept.yaml", "limit: 1")
+    quorate_sandbox.checkpoint()
+    with client.config("shop/kept.yaml", document=True) as config:
+        quorate_sandbox.publish("shop/kept.yaml", "limit: 2")
+        quorate_sandbox.reset()
+        assert config["limit"] == b"1"

@@ -9,11 +9,12 @@ use quorate_policy::{parse_service, qualified_name};
 use quorate_proto::v1::configs_client::ConfigsClient;
 use quorate_proto::v1::{
     ConfigCalls, ConfigEvent, ConfigForm, ConfigInstance, ConfigListener, ConfigReport,
-    ConfigValues, ReadConfigRequest,
+    ConfigUpdate, ConfigValues, ReadConfigRequest,
 };
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::time::{sleep_until, timeout};
 
+use super::earlier::Earlier;
 use super::subscriber::{MAX_PAUSE, Subscriber};
 use crate::driver::call::MAX_ANSWER;
 use crate::driver::channel::Channel;
@@ -40,7 +41,7 @@ const MAX_REJECTION_CHARS: usize = 400;
 pub(super) struct Document {
     pub(super) key: ServiceKey,
     /// The active profiles, sorted.
-    profiles: Vec<String>,
+    pub(super) profiles: Vec<String>,
 }
 
 impl Document {
@@ -93,6 +94,7 @@ pub(super) struct Listener<'a> {
     /// The latest update.
     known: Option<Known>,
     is_reported: bool,
+    earlier: Earlier,
     /// Why the stream's server sends no update.
     refusal: Option<Error>,
     /// The latest failure to reach a server while the configuration opens.
@@ -123,6 +125,7 @@ impl<'a> Listener<'a> {
             calls: None,
             known: None,
             is_reported: false,
+            earlier: Earlier::default(),
             refusal: None,
             outage: None,
             subscriber,
@@ -140,10 +143,12 @@ impl<'a> Listener<'a> {
             self.stream.open();
             let awaits_verdict = self.known.is_some() && !self.is_reported;
             let verdict = shared.wait(|| shared.state.lock().verdict().map(drop));
+            let lack = shared.wait(|| shared.state.lock().needs_earlier().then_some(()));
             let until = |at: Option<Instant>| sleep_until(at.unwrap_or_else(now).into());
             tokio::select! {
                 biased;
                 () = verdict, if awaits_verdict => self.send(None),
+                () = lack => Box::pin(self.go_back()).await,
                 event = self.stream.next() => deadline = self.handle(event),
                 () = until(deadline), if deadline.is_some() => {
                     deadline = None;
@@ -163,6 +168,17 @@ impl<'a> Listener<'a> {
                 }
             }
         }
+    }
+
+    /// Offers the validator the next earlier version, or notes that there is none.
+    async fn go_back(&mut self) {
+        let rejected = self.known.map(|known| known.index);
+        let earlier = (self.earlier).next(self.subscriber, &self.document, rejected);
+        let earlier = earlier.await;
+        self.subscriber.shared.update(|state| match earlier {
+            Some(update) => state.read_earlier(update.version.cast_signed(), values_of(&update)),
+            None => state.may_have_earlier = false,
+        });
     }
 
     /// Sends the last verdict and whether the program has failed. A release must tell an orderly stop from a crash. A
@@ -258,13 +274,7 @@ impl<'a> Listener<'a> {
             // What has changed until now is not this version's doing.
             self.send_news();
             let version = update.version.cast_signed();
-            let entries = ConfigValues::decode(update.data)
-                .unwrap_or_default()
-                .entries;
-            let values = entries.iter().map(|one| {
-                ConfigValue::of_document(&one.key, one.value.as_bytes(), version, one.is_secret)
-            });
-            let values = values.collect();
+            let values = values_of(&update);
             let read = |state: &mut ConfigState| {
                 state.read_document(cluster, version, values, SystemTime::now());
             };
@@ -344,11 +354,7 @@ impl<'a> Listener<'a> {
                     .err()
                     .map(|why| why.message.chars().take(MAX_REJECTION_CHARS).collect()),
             });
-        let form = if state.is_json() {
-            ConfigForm::JsonValues
-        } else {
-            ConfigForm::Values
-        };
+        let form = form_of(&state);
         drop(state);
         self.is_reported = report.is_some();
         let (calls, named) = (self.made_calls(), listener.as_ref().map(|_| &self.document));
@@ -386,6 +392,23 @@ impl<'a> Listener<'a> {
             ..ConfigListener::default()
         }
     }
+}
+
+pub(super) fn form_of(state: &ConfigState) -> ConfigForm {
+    match state.is_json() {
+        true => ConfigForm::JsonValues,
+        false => ConfigForm::Values,
+    }
+}
+
+fn values_of(update: &ConfigUpdate) -> Vec<ConfigValue> {
+    let (values, version) = (
+        ConfigValues::decode(&*update.data),
+        update.version.cast_signed(),
+    );
+    Vec::from_iter(values.unwrap_or_default().entries.iter().map(|entry| {
+        ConfigValue::of_document(&entry.key, entry.value.as_bytes(), version, entry.is_secret)
+    }))
 }
 
 /// The process id alone repeats in containers, and the random part alone in a forked child.

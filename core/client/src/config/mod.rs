@@ -14,6 +14,7 @@
 
 mod cache;
 mod document;
+mod earlier;
 mod read;
 mod request;
 mod shared;

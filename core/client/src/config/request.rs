@@ -82,6 +82,7 @@ impl ConfigRequest {
 
     /// Reads the current values. If no server is reachable, or the values are rejected or too large, it starts with
     /// the last good ones in the [cache directory](crate::Builder::cache_dir). A document with secrets is not cached.
+    /// If a document is rejected, its earlier versions are tried first, newest first.
     ///
     /// # Errors
     /// `InvalidArgument` for an empty prefix; `PermissionDenied` or `Unauthenticated`. Without cached values also
@@ -126,6 +127,7 @@ impl ConfigRequest {
         });
         let mut state = ConfigState::new(prefix.clone(), self.json, options.request_timeout);
         state.is_cache_reserve = options.has_default_cache;
+        state.may_have_earlier = self.document;
         let stop = inner.closing.child_token();
         let shared = Arc::new(Shared {
             prefix,

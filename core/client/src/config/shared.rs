@@ -58,7 +58,7 @@ impl Shared {
         result
     }
 
-    /// Locks the state, and logs a new rejection.
+    /// Locks the state. After a new rejection, logs it and wakes all waiters.
     fn with_state<T>(&self, change: impl FnOnce(&mut ConfigState) -> T) -> T {
         let mut state = self.state.lock();
         let before = state.rejection().map(|rejection| rejection.revision);
@@ -72,6 +72,7 @@ impl Shared {
                 prefix = ?self.prefix, revision, key = key.map(tracing::field::debug),
                 "rejected the newest values of a configuration; its rejection has the reason"
             );
+            self.changed.notify_waiters();
         }
         result
     }

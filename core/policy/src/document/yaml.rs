@@ -28,7 +28,7 @@ pub(super) struct Loaded {
 
 pub(super) fn load(text: &str) -> Result<Loaded, Problem> {
     let text = prepare(text)?;
-    let all = quorate_yaml::load(&text, &RULES).map_err(|error| described(&error, &text))?;
+    let all = quorate_yaml::load(text, &RULES).map_err(|error| described(&error, text))?;
     // As after a final `---`.
     let mut roots = all.iter().filter(|root| !is_null(root));
     let fix = "start with \"service: NAME\"";
@@ -49,8 +49,8 @@ fn at(line: u32, message: impl Into<String>, fix: &str) -> Problem {
     }
 }
 
-/// Rejects what the parser would misread, and rewrites the valid tabs and escapes that it would reject.
-fn prepare(text: &str) -> Result<String, Problem> {
+/// The text without a byte order mark, unless it is too long or has a control character.
+fn prepare(text: &str) -> Result<&str, Problem> {
     if text.len() > MAX_DOCUMENT_BYTES {
         let message = format!("the document has {} bytes", text.len());
         let fix =
@@ -58,38 +58,13 @@ fn prepare(text: &str) -> Result<String, Problem> {
         return Err(Problem::new("", message, fix));
     }
     let text = text.trim_start_matches('\u{feff}');
-    // The parser takes a NUL for the end of the text.
     let is_forbidden = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r');
     if let Some(index) = text.find(is_forbidden) {
         let line = text[..index].split('\n').count() as u32;
         let fix = "remove it, and save the file as UTF-8";
         return Err(at(line, "the text has a control character", fix));
     }
-    if serde_json::from_str::<Value>(text).is_err() {
-        return Ok(text.replace(":\t", ": "));
-    }
-    Ok(join_surrogates(&text.replace('\t', " ")))
-}
-
-/// Replaces the escaped surrogate pairs of valid JSON, which YAML does not have, with their characters.
-fn join_surrogates(json: &str) -> String {
-    let mut joined = String::new();
-    let mut rest = json;
-    while let Some(index) = rest.find('\\') {
-        joined.push_str(&rest[..index]);
-        let escape = &rest[index..];
-        let pair = escape.get(..r"\ud83d\ude00".len());
-        let pair = pair
-            .filter(|pair| pair.starts_with("\\u"))
-            .and_then(|pair| {
-                let decoded: String = serde_json::from_str(&format!("\"{pair}\"")).ok()?;
-                (decoded.chars().count() == 1).then_some((decoded, pair.len()))
-            });
-        let (text, length) = pair.unwrap_or_else(|| (escape.chars().take(2).collect(), 2));
-        joined.push_str(&text);
-        rest = escape.get(length..).unwrap_or_default();
-    }
-    joined + rest
+    Ok(text)
 }
 
 fn described(error: &Error, text: &str) -> Problem {

@@ -71,7 +71,9 @@ pub(super) fn schema_of(
     version: &ConfigVersion,
 ) -> Result<Option<Schema>, Error> {
     let text = version.body.as_ref().map_or("", |body| &body.schema);
-    let schema = (!text.is_empty()).then(|| Schema::new(text)).transpose();
+    let schema = (!text.is_empty())
+        .then(|| Schema::new(text, version.rules()))
+        .transpose();
     schema.map_err(|why| invalid(format!("the schema of {key} is invalid: {why}")))
 }
 

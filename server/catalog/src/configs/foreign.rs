@@ -23,6 +23,7 @@ pub(super) struct Edit<'a> {
     /// The body of `old`.
     pub(super) body: &'a ConfigBody,
     pub(super) given: &'a ConfigPublication,
+    pub(super) rules: ConfigRules,
 }
 
 impl Edit<'_> {
@@ -62,7 +63,7 @@ impl Edit<'_> {
         let mut candidates = stated
             .into_iter()
             .chain(implied.filter(|one| Some(*one) != stated));
-        let valid = candidates.find(|format| is_valid(*format, content, ConfigRules::Sections));
+        let valid = candidates.find(|format| is_valid(*format, content, self.rules));
         if valid.is_some() || !self.is_unchecked() {
             return (valid.or(stated).or(implied), Unspecified);
         }

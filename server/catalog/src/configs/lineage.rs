@@ -34,6 +34,7 @@ struct Offer {
 #[derive(Debug, PartialEq)]
 struct Head {
     number: u64,
+    at_ms: u64,
     /// Differs for a version with the same number, after a purge or a restore.
     hash: u64,
     inherits: Vec<ServiceKey>,
@@ -72,6 +73,48 @@ pub fn bucket(key: &ServiceKey, listener: &ConfigListener, is_grouped: bool) -> 
 }
 
 impl Choice {
+    /// The versions that were current before so many changes of the document or its parents. Reverted ones are skipped.
+    ///
+    /// # Errors
+    /// `NotFound` if no such versions are kept.
+    pub fn earlier(catalog: &Catalog, key: &ServiceKey, changes: u32) -> Result<Self, Error> {
+        let none = || {
+            let why = format!("{key} keeps no versions from {changes} changes ago");
+            Error::new(ErrorCode::NotFound, why)
+        };
+        let mut pasts = HashMap::from([(key.clone(), past(catalog, key))]);
+        let mut layers = Vec::new();
+        for undone in 0..=changes {
+            if undone > 0 {
+                let changed = layers.iter().filter(|layer| pasts[*layer].len() > 1);
+                let latest =
+                    changed.max_by_key(|layer| pasts[*layer].last().map(|head| head.at_ms));
+                latest
+                    .and_then(|layer| pasts.get_mut(layer)?.pop())
+                    .ok_or_else(none)?;
+            }
+            layers.clone_from(&pasts[key].last().ok_or_else(none)?.inherits);
+            layers.push(key.clone());
+            for layer in &layers {
+                pasts
+                    .entry(layer.clone())
+                    .or_insert_with(|| past(catalog, layer));
+            }
+        }
+        let mut choice = Self::default();
+        for layer in &layers {
+            choice.add(layer, pasts[layer].last().ok_or_else(none)?);
+        }
+        Ok(choice)
+    }
+
+    fn add(&mut self, key: &ServiceKey, head: &Head) {
+        self.index = xxh3_64_with_seed(&head.hash.to_le_bytes(), self.index);
+        self.versions.push((key.clone(), head.number));
+        self.with_secrets
+            .extend(head.has_secrets.then(|| key.clone()));
+    }
+
     /// Mixes the reader's profiles into the index, so that the index changes when they do.
     #[must_use]
     pub fn with(mut self, profiles: &Profiles) -> Self {
@@ -149,14 +192,21 @@ impl Lineage {
                     format!("{} inherits {key}, but {}", self.key, error.message()),
                 )
             })?;
-            choice.index = xxh3_64_with_seed(&head.hash.to_le_bytes(), choice.index);
-            choice.versions.push((key.clone(), head.number));
-            choice
-                .with_secrets
-                .extend(head.has_secrets.then(|| key.clone()));
+            choice.add(key, head);
         }
         Ok(choice)
     }
+}
+
+/// The versions of an existing document that have been current and were not reverted, the oldest first.
+fn past(catalog: &Catalog, key: &ServiceKey) -> Vec<Head> {
+    let document = store::document(catalog, key).filter(|own| own.current.is_some());
+    let all = store::versions(catalog, key);
+    let is_reverted = |number| all.iter().any(|own| own.restores > 0 && own.base == number);
+    let history = document.into_iter().flat_map(|own| own.history);
+    let kept = history.filter_map(|number| all.iter().find(|own| own.number == number));
+    let kept = kept.filter(|version| !is_reverted(version.number));
+    Vec::from_iter(kept.map(|version| Head::of(key, version)))
 }
 
 impl Offer {
@@ -198,6 +248,7 @@ impl Head {
         let parents = version.inherits.iter();
         Self {
             number: version.number,
+            at_ms,
             hash: xxh3_64_with_seed(
                 [version.number, at_ms].map(u64::to_le_bytes).as_flattened(),
                 key.stable_hash(),

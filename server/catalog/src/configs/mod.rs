@@ -30,7 +30,7 @@ mod tests;
 use std::collections::HashMap;
 
 use quorate_auth::ServiceRight;
-use quorate_proto::v1::{ConfigListenerState, Signature};
+use quorate_proto::v1::{ConfigListenerState, ConfigRules, Signature};
 use quorate_server_base::secret_keys::SecretKeys;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
@@ -51,6 +51,8 @@ pub struct Request<'a> {
     /// Fails unless the user has a right on a document. The caller checks the right to change the request's own.
     pub require: &'a dyn Fn(&ServiceKey, ServiceRight) -> Result<(), Error>,
     pub is_root: bool,
+    /// The newest rules that every member knows.
+    pub rules: ConfigRules,
     pub keys: &'a SecretKeys,
     /// The listeners of each document for which the change can begin a step of a release.
     pub listeners: &'a HashMap<ServiceKey, Vec<ConfigListenerState>>,

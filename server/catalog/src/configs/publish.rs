@@ -10,8 +10,7 @@ use quorate_proto::convert;
 use quorate_proto::log::Amendment;
 use quorate_proto::v1::{
     ConfigBody, ConfigChange, ConfigChanges, ConfigDocument, ConfigDrift, ConfigFormat,
-    ConfigGroup, ConfigPublication, ConfigRules, ConfigVersion, ConfigVersionState,
-    PublishConfigRequest,
+    ConfigGroup, ConfigPublication, ConfigVersion, ConfigVersionState, PublishConfigRequest,
 };
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
@@ -303,7 +302,7 @@ fn add(
         old.rules != version.rules && drift(&editor.after, key, old) == ConfigDrift::Values
     }) {
         change.warnings.push(
-            "its sections and parents now give other values than before; see 'quorate config diff'"
+            "the previous version's content would now give other values; see 'quorate config diff'"
                 .to_owned(),
         );
     }
@@ -380,6 +379,7 @@ pub(super) fn next_version(
         old,
         body: &body,
         given: publication,
+        rules: request.rules,
     };
     let (format, lapsed_format) = edit.formats();
     let format = format
@@ -425,7 +425,7 @@ pub(super) fn next_version(
     let located = |problem| invalid(format!("{key}: {problem}"));
     let mut version = ConfigVersion {
         format: format.into(),
-        rules: ConfigRules::Sections.into(),
+        rules: request.rules.into(),
         inherits,
         signature: Some(request.signature.clone()),
         size: content.len() as u32,

@@ -67,7 +67,7 @@ pub fn drift(catalog: &Catalog, key: &ServiceKey, head: &ConfigVersion) -> Confi
         all.push(own);
         Some(Stack::stored(&all).drift(all.iter().any(|one| !one.secret_names.is_empty())))
     };
-    (head.rules() == ConfigRules::Legacy)
+    (head.rules() != ConfigRules::OneParser)
         .then(found)
         .flatten()
         .unwrap_or_default()

@@ -20,6 +20,7 @@ fn put(catalog: &mut Catalog, user: &str, name: &str, content: String) -> Result
         },
         require: &|_, _| Ok(()),
         is_root: false,
+        rules: quorate_proto::v1::ConfigRules::OneParser,
         keys: &SecretKeys::default(),
         listeners: &HashMap::new(),
         force: false,

@@ -52,8 +52,10 @@ pub(super) fn read(path: &Path) -> Result<String, Failure> {
 
 /// Whether a document's name is one that [`below`] can find. Any other could also lead out of the directory.
 pub(super) fn is_plain(name: &str) -> bool {
-    name.split('/')
-        .all(|part| !part.is_empty() && !part.starts_with('.'))
+    let mut parts = name.split('/');
+    let is_visible = |part: &str| !part.is_empty() && !part.starts_with('.');
+    (parts.next_back()).is_some_and(|last| last == ".env" || is_visible(last))
+        && parts.all(is_visible)
 }
 
 #[derive(Default)]
@@ -88,7 +90,8 @@ pub(super) fn below(directory: &Path) -> Result<Tree, Failure> {
             {
                 continue;
             }
-            if !is_plain(&own) {
+            // A directory `.env` is a virtual environment of Python.
+            if !is_plain(&own) || (own == ".env" && path.is_dir()) {
                 skip("which is hidden; to push it, rename it");
                 continue;
             }

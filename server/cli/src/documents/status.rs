@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use clap::Args;
+use futures::{StreamExt as _, stream};
 use quorate_documents::json::{self, full_name};
 use quorate_documents::state::{active_release, number, state_of};
 use quorate_proto::v1::{
@@ -14,7 +15,7 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 use serde_json::json;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Name, line};
 use crate::admin::query;
@@ -24,6 +25,10 @@ use crate::{Context, Ending, progress, seconds};
 
 /// Each poll has every member list its listeners.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Without `--wait`, the time that listeners get to reject a version that is current at once.
+const VERDICT_WAIT: Duration = Duration::from_secs(2);
+const CONCURRENT_POLLS: usize = 16;
+const REMEDY: &str = "correct it, or run 'quorate config revert'";
 
 #[derive(Args, Debug)]
 pub struct Status {
@@ -202,15 +207,31 @@ impl Waiting {
             self.before.push((key.clone(), status.total));
         }
     }
-    /// With `--wait`, follows each document until that version is in force everywhere.
+
+    /// With `--wait`, follows each document until that version is in force everywhere. Otherwise warns of prompt rejections.
     pub(super) async fn wait_for(
         &self,
         context: &Context,
         versions: &[(ServiceKey, u64)],
     ) -> Ending {
+        if !self.wait {
+            let deadline = Instant::now() + VERDICT_WAIT;
+            let check = |(key, version): &(_, _)| {
+                Box::pin(warn_if_rejected(
+                    context,
+                    ServiceKey::clone(key),
+                    *version,
+                    deadline,
+                ))
+            };
+            stream::iter(versions)
+                .for_each_concurrent(CONCURRENT_POLLS, check)
+                .await;
+            return Ok(0.into());
+        }
         let shown = RefCell::new(String::new());
         let following = async {
-            for (key, version) in versions.iter().filter(|_| self.wait) {
+            for (key, version) in versions {
                 let before = self.before.iter().find(|(one, _)| one == key);
                 let before = before.map_or(0, |(_, count)| *count);
                 follow(context, key, *version, before, &shown).await?;
@@ -228,6 +249,38 @@ impl Waiting {
             .await
             .map_err(late)?
     }
+}
+
+/// Waits for the listeners' verdicts on a current version until the deadline. The change has succeeded whatever they say.
+async fn warn_if_rejected(context: &Context, key: ServiceKey, version: u64, deadline: Instant) {
+    let (mut latest, mut pause) = (ConfigStatusResponse::default(), POLL_INTERVAL / 64);
+    while let Ok(Ok(status)) = timeout_at(deadline, get(context, &key, 1)).await {
+        let current = status.document.iter().find_map(|own| own.current.as_ref());
+        if [number(current), status.version] != [version; 2] {
+            return;
+        }
+        latest = status;
+        if is_settled(&latest) {
+            break;
+        }
+        sleep(pause).await;
+        pause = (POLL_INTERVAL / 2).min(pause * 2);
+    }
+    if let Some(why) = first_rejection(&latest) {
+        let (name, rejected, total) = (full_name(&key), latest.rejected, latest.total);
+        warn(format!(
+            "version {version} of {name} {why}; {rejected} of {total} listeners keep their earlier values; {REMEDY}"
+        ));
+    }
+}
+
+/// Such as `is rejected on web-1: limit is no number`.
+fn first_rejection(status: &ConfigStatusResponse) -> Option<String> {
+    let mut own = (status.listeners.iter()).filter(|listener| listener.version == status.version);
+    own.find_map(|listener| {
+        let why = listener.rejection.as_ref()?;
+        Some(format!("is rejected on {}: {why}", listener.host))
+    })
 }
 
 /// Prints each transition of the version's release, and then how far it has got.
@@ -273,20 +326,13 @@ async fn follow(
                 let has_lost_most = rollout.events.is_empty()
                     && status.unreachable.is_empty()
                     && total < listeners_before.div_ceil(2);
-                let first = status
-                    .listeners
-                    .iter()
-                    .find(|one| one.version == version && one.rejection.is_some())
-                    .cloned();
+                let rejection = first_rejection(&status);
                 context.printer.step(
                     &[&format!("{name}: {}", reach(&status))],
                     &json!(json::Status::from(status)),
                 )?;
-                let why = match first {
-                    Some(first) => {
-                        let why = first.rejection.unwrap_or_default();
-                        format!("is rejected on {}: {why}", first.host)
-                    }
+                let why = match rejection {
+                    Some(why) => why,
                     None if has_lost_most => {
                         format!(
                             "has left only {total} of the {listeners_before} listeners connected"
@@ -294,10 +340,7 @@ async fn follow(
                     }
                     None => return Ok(()),
                 };
-                (
-                    Exit::RolledBack,
-                    format!("{why}; correct it, or run 'quorate config revert'"),
-                )
+                (Exit::RolledBack, format!("{why}; {REMEDY}"))
             }
             _ => (
                 Exit::Failed,
@@ -331,7 +374,7 @@ async fn next_step(
 ) -> Result<ConfigStatusResponse, Failure> {
     let (mut heard, mut pause) = (Instant::now(), POLL_INTERVAL / 16);
     loop {
-        tokio::time::sleep(pause).await;
+        sleep(pause).await;
         pause = POLL_INTERVAL.min(pause * 2);
         let status = match get(context, key, 1).await {
             Err(failure) if failure.exit() == Exit::Unavailable && heard.elapsed() < MAX_OUTAGE => {

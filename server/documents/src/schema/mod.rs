@@ -30,12 +30,12 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// The text is JSON or YAML. Without `$schema`, it is of draft 2020-12.
+    /// The text is JSON, or YAML by its version's rules. Without `$schema`, it is of draft 2020-12.
     ///
     /// # Errors
     /// Why it is not a schema, or not one that is supported.
-    pub fn new(content: &str) -> Result<Self, String> {
-        let text = Self::text(content);
+    pub fn new(content: &str, rules: ConfigRules) -> Result<Self, String> {
+        let text = Self::text(content, rules);
         let parsed = match parse(text) {
             // JSON's parser names the comment.
             Err(_) if first_letter(content) == Some('/') => parse(Text {
@@ -54,13 +54,13 @@ impl Schema {
         })
     }
 
-    fn text(content: &str) -> Text<'_> {
+    fn text(content: &str, rules: ConfigRules) -> Text<'_> {
         Text {
             format: match first_letter(content) {
                 Some('{') => ConfigFormat::Json,
                 _ => ConfigFormat::Yaml,
             },
-            rules: ConfigRules::Sections,
+            rules: rules.max(ConfigRules::Sections),
             layer: 0,
             is_limited: true,
             content,

@@ -10,7 +10,8 @@ use crate::tests::version;
 
 fn violations(schema: &str, format: ConfigFormat, layers: &[&str]) -> Vec<String> {
     let versions = Vec::from_iter(layers.iter().map(|content| version(format, content)));
-    let checked = Stack::unchecked(&versions).check(Some(&Schema::new(schema).unwrap()));
+    let checked = Stack::unchecked(&versions)
+        .check(Some(&Schema::new(schema, ConfigRules::OneParser).unwrap()));
     checked
         .err()
         .iter()
@@ -112,7 +113,7 @@ fn each_profile_is_checked_and_may_supply_a_required_value() {
     );
 
     let (schema, partial) = (
-        Schema::new(schema).unwrap(),
+        Schema::new(schema, ConfigRules::OneParser).unwrap(),
         version(Yaml, &section("dev", "url: a")),
     );
     let stack = Stack::unchecked([&partial]);
@@ -150,7 +151,7 @@ fn a_schema_reads_no_file_and_has_a_bounded_cost() {
         ("// c\n{\n\"type\": \"object\"}", "line 1: a comment"),
         ("allOf: [1]", "allOf/0 must be an object"),
     ] {
-        let why = Schema::new(text).err().unwrap();
+        let why = Schema::new(text, ConfigRules::OneParser).err().unwrap();
         assert!(why.contains(expected), "{why}");
     }
     let doubling = (1..40).map(|n| {
@@ -285,7 +286,7 @@ proptest! {
         let Ok(whole) = compile(&mut all, 0, schema.clone()) else {
             return Ok(());
         };
-        let ours = Schema::new(&schema.to_string()).unwrap();
+        let ours = Schema::new(&schema.to_string(), ConfigRules::OneParser).unwrap();
         for value in values.iter().filter(|one| one.is_object() || one.is_array()) {
             let version = version(Json, &value.to_string());
             let is_valid = Stack::unchecked([&version]).check(Some(&ours)).is_ok();

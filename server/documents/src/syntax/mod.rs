@@ -52,10 +52,10 @@ pub fn format_of_file(name: &str) -> Option<ConfigFormat> {
     format.filter(|format| *format != ConfigFormat::Env)
 }
 
-/// Whether the name is like `prod.env`.
+/// Whether the name is like `.env`, `prod.env` or `.env.prod`.
 pub fn is_env_file(name: &str) -> bool {
-    let suffix = name.rsplit_once('.').map(|(_, suffix)| suffix);
-    suffix.is_some_and(|suffix| suffix.eq_ignore_ascii_case("env"))
+    let name = name.rsplit('/').next().unwrap_or(name).to_ascii_lowercase();
+    name.ends_with(".env") || name.starts_with(".env.")
 }
 
 /// A content, and how to read it.

@@ -1,5 +1,6 @@
 //! YAML, with anchors and the merge key `<<`. Scalars have the types of YAML 1.2.
 
+use quorate_proto::v1::ConfigRules;
 use quorate_yaml::{Error, Limit, Rules, Style, Why, Yaml};
 
 use super::{MAX_NODES, Source, Text, json_real, repeated, too_deep, too_many_nodes};
@@ -20,7 +21,10 @@ fn load(given: &Text<'_>) -> Result<Vec<quorate_yaml::Node>, Error> {
         limits_lookahead: given.is_limited,
         ..Rules::DEFAULT
     };
-    quorate_yaml::load(given.unmarked(), &rules)
+    match given.rules {
+        ConfigRules::OneParser => quorate_yaml::load(given.unmarked(), &rules),
+        _ => quorate_yaml::earlier::load(given.unmarked(), &rules),
+    }
 }
 
 pub(super) fn parse(source: &Source<'_>) -> Result<Vec<Node>, Problem> {
@@ -68,7 +72,7 @@ fn problem(source: &Source<'_>, Error { line, why }: Error) -> Problem {
     place.problem("", message)
 }
 
-/// libyaml's message does not name a tab, and the strict parser may name it on the line before.
+/// A parser's message may not name the tab, or name it on the line before.
 fn blames_tab(source: &Source<'_>, line: usize, message: &str) -> bool {
     let content = source.text.lines().nth(line.wrapping_sub(1));
     content.is_some_and(|content| content.trim_start_matches([' ', '-']).starts_with('\t'))
@@ -78,7 +82,14 @@ fn blames_tab(source: &Source<'_>, line: usize, message: &str) -> bool {
 fn convert(source: &Source<'_>, node: &quorate_yaml::Node) -> Node {
     let kind = match node.kind() {
         quorate_yaml::Kind::Scalar(scalar) => {
+            let is_newest = source.given.rules == ConfigRules::OneParser;
             let mut kind = match scalar.is_plain() {
+                true if is_newest && node.tag() == Some("!") => {
+                    Kind::bare(scalar.text.clone(), None)
+                }
+                true if is_newest && scalar.spells_null() => {
+                    Kind::bare(scalar.text.clone(), Some("null".to_owned()))
+                }
                 true => plain(scalar.text.clone()),
                 false => Kind::quoted(&scalar.text, quotes(scalar)),
             };

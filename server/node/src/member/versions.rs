@@ -85,8 +85,11 @@ impl Member {
     }
 
     /// Waits until the cluster has a version, unless a member keeps it from that. `need` begins the error's message.
-    pub(crate) async fn await_version(&self, needed: u32, need: &str) -> Result<(), ServiceError> {
+    pub async fn await_version(&self, needed: u32, need: &str) -> Result<(), ServiceError> {
         let current = || self.options().cluster_version.get();
+        if current() >= needed {
+            return Ok(());
+        }
         self.require_quorum().await?;
         let mut cause = obstacles(&self.member_versions().await, needed);
         if cause.is_empty() {

@@ -12,15 +12,17 @@ use quorate_documents::Profiles;
 use quorate_documents::secrets::is_quoted;
 use quorate_proto::{convert, v1};
 use quorate_server_base::printable::printable;
-use quorate_server_base::service_error::{ServiceError, denied, from_code, server_stopped};
-use quorate_server_catalog::configs::Resolved;
+use quorate_server_base::service_error::{
+    ServiceError, denied, from_code, from_error, server_stopped,
+};
+use quorate_server_catalog::configs::{Choice, Resolved};
 use quorate_server_node::member::Member;
 use quorate_server_node::member::configs::{Listening, Reader};
 use quorate_share::Holder;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
-use super::require;
+use super::{require, review};
 use crate::site::Site;
 use crate::{Caller, Requests, Responses, Service, User};
 
@@ -31,6 +33,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_WAIT: Duration = Duration::from_secs(600);
 const MAX_LISTENER_BYTES: usize = 32 << 10;
 const MAX_INSTANCES: usize = 8;
+const MAX_CHANGES_BACK: u32 = 20;
 /// Maximum lengths in characters: of an id, a host or a zone, and of a rejection's message.
 const MAX_NAME: usize = 128;
 const MAX_REJECTION: usize = 400;
@@ -70,6 +73,9 @@ impl Service {
             return Box::pin(self.read_copy(edge, caller, request)).await;
         }
         let (key, mut subscription) = Box::pin(self.subscribe(caller, &mut request)).await?;
+        if request.changes_back > 0 {
+            return Box::pin(subscription.earlier(key, request.changes_back)).await;
+        }
         let (mut event, mut rights) =
             (subscription.open(request.report).await, self.auth_changes());
         let (deadline, stopping) = (Instant::now() + wait, subscription.member.stopping());
@@ -251,6 +257,37 @@ impl Subscription {
                 .is_ok_and(|service| self.user.require(&service, Register).is_ok())
         });
         self.listening.describe(listener, is_earlier)
+    }
+
+    /// The versions from so many changes ago, for a program that rejects the current ones at its start.
+    async fn earlier(
+        &self,
+        key: ServiceKey,
+        changes: u32,
+    ) -> Result<v1::ConfigEvent, ServiceError> {
+        if changes > MAX_CHANGES_BACK {
+            let why = format!("a reader can go back at most {MAX_CHANGES_BACK} changes");
+            return Err(ServiceError::invalid_argument(why));
+        }
+        let (catalog, view) = (self.member.catalog(), self.listening.view.borrow().clone());
+        let find = move || Choice::earlier(&catalog, &key, changes).map_err(from_error);
+        let choice = review(find).await?.with(&self.profiles);
+        // Only the present parents are open to the document's readers.
+        for (layer, _) in choice
+            .versions
+            .iter()
+            .filter(|own| !view.lineage.has(&own.0))
+        {
+            self.user.require_on_document(layer, ReadConfig)?;
+        }
+        for layer in &choice.with_secrets {
+            self.user.require_on_document(layer, Secrets)?;
+        }
+        let resolved = view.resolve(&self.member, &choice, (self.form, &self.profiles));
+        Ok(v1::ConfigEvent {
+            update: Some(resolved.await?.update.clone()),
+            ..self.event()
+        })
     }
 
     /// The first event. It has no update if the reader's report is about the versions that it should have.

@@ -21,6 +21,7 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1::{self, ConfigAction};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::version;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::configs::{self, Request};
 use quorate_server_node::member::Member;
@@ -80,6 +81,14 @@ impl Service {
         let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
         for deletion in &request.deletions {
             keys.push(require(&user, deletion.document.as_ref(), right)?);
+        }
+        if !request.dry_run {
+            // A new cluster raises its version a moment after its start. One that is being upgraded keeps the older rules.
+            let need = "a name that starts with '.' needs a cluster at version 9";
+            let raised = Box::pin(admin.member.await_version(version::DOCUMENTS, need)).await;
+            if keys.iter().any(|key| key.name().starts_with('.')) {
+                raised?;
+            }
         }
         let mut change = Change::new(admin, user, request.signature.clone(), request.force)?;
         let inherited = configs::inherited_plan(&admin.member.catalog(), &request);
@@ -243,6 +252,10 @@ impl Change {
                 signature: &self.signature,
                 require: &|key, right| self.user.require_on_document(key, right),
                 is_root: self.user.is_root(),
+                rules: match self.member.options().cluster_version.get() {
+                    version::DOCUMENTS.. => v1::ConfigRules::OneParser,
+                    _ => v1::ConfigRules::Sections,
+                },
                 keys: &self.member.options().secret_keys,
                 listeners: &self.listeners,
                 force: self.force,

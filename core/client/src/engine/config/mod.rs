@@ -2,13 +2,15 @@
 //!
 //! The [`Mirror`] tracks the servers. Its newest state is offered to the validator as a candidate. Revisions that arrive
 //! meanwhile are coalesced; if their result is rejected, the skipped ones are offered too, newest first. The values in
-//! force are therefore the last good ones, however slow the validator is.
+//! force are therefore the last good ones, however slow the validator is. A program that rejects a document at its start is
+//! offered the earlier versions, and then the disk cache.
 
 mod mirror;
 mod snapshot;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quorate_types::{Error, ErrorCode};
@@ -67,7 +69,7 @@ pub(crate) struct Record {
 enum Source {
     /// The mirror, after this number of changes.
     Mirror(u64),
-    /// A revision that coalescing had skipped.
+    /// A revision that coalescing had skipped, or a document's earlier version.
     Skipped,
     Disk,
 }
@@ -119,6 +121,9 @@ pub(crate) struct ConfigState {
     candidate: Option<(Record, Source)>,
     accepted: Option<(Record, Source)>,
     rejection: Option<Rejection>,
+    /// A document's earlier version that has yet to be offered, and whether the servers may have a further one.
+    earlier: Option<Record>,
+    pub(crate) may_have_earlier: bool,
     /// The disk cache, until something is accepted.
     cached: Option<Record>,
     may_use_cache: bool,
@@ -149,6 +154,8 @@ impl ConfigState {
             candidate: None,
             accepted: None,
             rejection: None,
+            earlier: None,
+            may_have_earlier: false,
             cached: None,
             may_use_cache: false,
             is_cache_reserve: false,
@@ -189,11 +196,28 @@ impl ConfigState {
         at: SystemTime,
     ) {
         let differs = version != self.mirror.revision();
-        let values = values
-            .into_iter()
-            .map(|value| (value.key().as_bytes().into(), value));
-        let differs = self.mirror.replace_with(version, values) || differs;
+        let differs = self.mirror.replace_with(version, by_key(values)) || differs;
         self.replaced(cluster, differs, at);
+    }
+
+    /// Whether opening waits for an earlier version of the document, because all others are rejected.
+    pub(crate) fn needs_earlier(&self) -> bool {
+        self.is_going_back() && self.earlier.is_none() && self.candidate.is_none()
+    }
+
+    fn is_going_back(&self) -> bool {
+        self.may_have_earlier && self.accepted.is_none() && self.rejection.is_some()
+    }
+
+    /// Takes an earlier version of a document.
+    pub(crate) fn read_earlier(&mut self, version: i64, values: Vec<ConfigValue>) {
+        let mut mirror = Mirror::new(self.json);
+        mirror.replace_with(version, by_key(values));
+        self.earlier = Some(Record {
+            snapshot: mirror.snapshot(),
+            cluster: self.cluster,
+            confirmed_at: self.confirmed_at,
+        });
     }
 
     /// A server has confirmed a document's version.
@@ -388,6 +412,9 @@ impl ConfigState {
             };
             return Some((record, Source::Mirror(self.changes)));
         }
+        if self.is_going_back() {
+            return Some((self.earlier.take()?, Source::Skipped));
+        }
         let is_wanted = self.may_use_cache || self.rejection.is_some();
         Some((self.cached.take_if(|_| is_wanted)?, Source::Disk))
     }
@@ -415,7 +442,7 @@ impl ConfigState {
     }
 
     fn open_failure(&self) -> Option<Error> {
-        if self.accepted.is_some() {
+        if self.accepted.is_some() || self.is_going_back() {
             return None;
         }
         let Some(rejection) = &self.rejection else {
@@ -451,4 +478,8 @@ impl ConfigState {
             });
         }
     }
+}
+
+fn by_key(values: Vec<ConfigValue>) -> impl Iterator<Item = (Arc<[u8]>, ConfigValue)> {
+    (values.into_iter()).map(|value| (value.key().as_bytes().into(), value))
 }

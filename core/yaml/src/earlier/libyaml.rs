@@ -9,9 +9,8 @@ use std::marker::PhantomData;
 use std::mem::MaybeUninit;
 
 use libyaml_rs as sys;
-use yaml_rust2::parser::Tag;
 
-use crate::compose::{Event, STANDARD_TAGS, Start, compose};
+use crate::compose::{Event, Start, compose, split_tag};
 use crate::node::{Location, Node, Style};
 use crate::{Error, Rules, Why};
 
@@ -134,7 +133,11 @@ unsafe fn event(parsed: &sys::yaml_event_t) -> Option<Event> {
             | sys::YAML_DOCUMENT_END_EVENT => return None,
             _ => return Some(Event::End),
         };
-        Some(Event::Node(start, string(anchor), string(tag).map(split)))
+        Some(Event::Node(
+            start,
+            string(anchor),
+            string(tag).map(split_tag),
+        ))
     }
 }
 
@@ -144,15 +147,4 @@ unsafe fn string(pointer: *const u8) -> Option<String> {
     // SAFETY: by the function's contract.
     let text = (!pointer.is_null()).then(|| unsafe { CStr::from_ptr(pointer.cast()) });
     text.map(|text| text.to_string_lossy().into_owned())
-}
-
-/// A resolved tag in the strict parser's two parts.
-fn split(mut tag: String) -> Tag {
-    let mut handles = [STANDARD_TAGS, "!"].into_iter();
-    let handle = handles.find(|handle| tag.starts_with(handle) && tag != "!");
-    let suffix = tag.split_off(handle.map_or(0, str::len));
-    Tag {
-        handle: tag,
-        suffix,
-    }
 }
