@@ -26,7 +26,7 @@ pub(super) type Bases = BTreeMap<String, u64>;
 
 #[derive(Args, Debug)]
 pub struct Push {
-    /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files, and links to directories outside it, are left out with a warning
+    /// Each file below it is the document of its relative name, and a text unless its suffix names a format. Hidden files other than .env, and links to directories outside it, are left out with a warning
     #[arg(value_name = "DIR")]
     directory: PathBuf,
     /// Also replace the versions that others have published since the directory was pulled or pushed
