@@ -59,10 +59,10 @@ def test_each_user_gets_what_its_rights_allow_and_loses_it_with_them(servers, tm
 
 def test_an_earlier_version_needs_the_rights_on_its_former_parent_and_its_secrets(servers, tmp_path, monkeypatch):
     server = servers.start("serve", *key_flags(servers, KEY))
-    monkeypatch.setenv("QUORATE_PASSWORD", PASSWORD)
+    monkeypatch.setenv("S", "x")
     publish(server, "team/base.yaml", "n: 1")
     publish(server, "shop/heir.yaml", "m: 1", "--inherit", "team/base.yaml")
-    publish(server, "shop/secret.yaml", "n: 1\nm: ${secret:s}", "--secret", "s=env:QUORATE_PASSWORD")
+    publish(server, "shop/secret.yaml", "n: 1\nm: ${secret:s}", "--secret", "s=env:S")
     for name in "shop/heir.yaml", "shop/secret.yaml":
         publish(server, name, "n: 7x", "--inherit", "")
     enable_auth(server, tmp_path, app="read-config * -n shop")

@@ -29,7 +29,7 @@ impl Slot {
 }
 
 /// A namespace and a service name, both checked: 1 to 255 bytes of letters, digits, `.`, `_`, `-`,
-/// `:`, `/`, `@` or `+`, starting with a letter, a digit or `_`. A name may have a `.` before that, like the document `.env`.
+/// `:`, `/`, `@` or `+`, starting with a letter, a digit or `_`. A name may also start with `.env`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct ServiceKey {
     namespace: Box<str>,
@@ -48,7 +48,10 @@ impl ServiceKey {
             namespace
         };
         check_name("namespace", namespace, namespace)?;
-        check_name("service name", name, name.strip_prefix('.').unwrap_or(name))?;
+        let stem = name
+            .strip_prefix('.')
+            .filter(|rest| rest.starts_with("env"));
+        check_name("service name", name, stem.unwrap_or(name))?;
         Ok(Self {
             namespace: namespace.into(),
             name: name.into(),

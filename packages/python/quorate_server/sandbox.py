@@ -97,7 +97,9 @@ class Sandbox:
         A program's validator may still reject it.
         """
         self._reject_cut()
-        for full_name in [name] if "/" in name else [f"{namespace}/{name}" for namespace in self._hook.namespaces.copy()]:
+        for full_name in (
+            [name] if "/" in name else [f"{namespace}/{name}" for namespace in self._hook.namespaces.copy()]
+        ):
             self._publish(full_name, content, flags)
             self._publications.append((full_name, content, flags))
 

@@ -344,7 +344,7 @@ fn a_mistake_has_its_line() {
     let aliases = (1..40).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1));
     let bomb = format!("a0: &a0 x\n{}", String::from_iter(aliases));
     for (format, text, expected) in [
-        (Yaml, "a: 1\nb: [\n", "line 3: "),
+        (Yaml, "a: 1\nb: [\n", "line 2: unclosed bracket"),
         (
             Yaml,
             "a: 1\nb: 2\na: 3\n",

@@ -11,8 +11,9 @@ use sha2::{Digest as _, Sha256};
 const KEPT_BYTES: usize = 200;
 const HASH_BYTES: usize = 16;
 
+/// Another registry's `.env` is stored escaped, so it is not Quorate's `.env`.
 fn is_valid(name: &str) -> bool {
-    ServiceKey::new(DEFAULT_NAMESPACE, name).is_ok()
+    !name.starts_with('.') && ServiceKey::new(DEFAULT_NAMESPACE, name).is_ok()
 }
 
 fn hex(bytes: &[u8]) -> String {

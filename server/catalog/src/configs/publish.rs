@@ -302,7 +302,7 @@ fn add(
         old.rules != version.rules && drift(&editor.after, key, old) == ConfigDrift::Values
     }) {
         change.warnings.push(
-            "the previous version's content would now give other values; see 'quorate config diff'"
+            "its syntax, sections and parents now give other values than before; see 'quorate config diff'"
                 .to_owned(),
         );
     }

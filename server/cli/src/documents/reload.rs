@@ -49,6 +49,10 @@ impl<'a> Reloader<'a> {
         }
     }
 
+    pub(super) fn has_file(&self) -> bool {
+        self.file.exists()
+    }
+
     pub(super) fn is_deleted(&self) -> bool {
         self.written.is_some() && self.file.try_exists().is_ok_and(|exists| !exists)
     }

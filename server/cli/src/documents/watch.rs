@@ -105,6 +105,7 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
         retry: None,
         catalog: (0, 0),
         trouble: None,
+        has_gone_back: false,
     };
     loop {
         let is_first = watcher.latest.is_none();
@@ -130,10 +131,8 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
                 sleep(RETRY_INTERVAL).await;
             }
             (Ok(()), Some(report)) if given.once => {
-                return report
-                    .rejection
-                    .clone()
-                    .map_or(Ok(0.into()), |why| Err(Failure::new(Exit::Failed, why)));
+                let rejection = report.rejection.clone().filter(|_| !watcher.has_gone_back);
+                return rejection.map_or(Ok(0.into()), |why| Err(Failure::new(Exit::Failed, why)));
             }
             (Ok(()), _) => watcher.trouble = None,
         }
@@ -159,6 +158,8 @@ struct Watcher<'a> {
     catalog: (u64, u64),
     /// The kind of failure in the last warning.
     trouble: Option<Exit>,
+    /// Whether the service has started on an earlier version.
+    has_gone_back: bool,
 }
 
 enum News {
@@ -230,6 +231,9 @@ impl Watcher<'_> {
         };
         let attempts = if retries.is_some() { 1 } else { FIRST_ATTEMPTS };
         let verdict = staying(context, &request, self.reloader.apply(&update, attempts)).await?;
+        if verdict.is_err() && self.latest.is_none() && !self.reloader.has_file() {
+            self.has_gone_back = staying(context, &request, self.go_back(update.index)).await?;
+        }
         let count = retries.unwrap_or(0);
         let pause = BACKOFF_SECONDS
             .get(count)
@@ -238,6 +242,26 @@ impl Watcher<'_> {
             .filter(|_| verdict.is_err())
             .map(|seconds| (Instant::now() + Duration::from_secs(*seconds), count));
         self.report(update, verdict)
+    }
+
+    /// Starts the service on the newest earlier version that its command accepts, and returns whether there is one.
+    async fn go_back(&mut self, rejected: u64) -> Result<bool, Failure> {
+        let (mut request, mut previous) = (self.request.clone(), None);
+        request.listener = None;
+        while let Ok(ConfigEvent { update: Some(update), .. }) = poll(self.context, &request).await
+            // A server without a history repeats the current version.
+            && previous.replace(update.index) != Some(update.index)
+        {
+            if update.index != rejected && self.reloader.apply(&update, 1).await?.is_ok() {
+                warn(format!(
+                    "starting with the earlier version {}",
+                    update.version
+                ));
+                return Ok(true);
+            }
+            request.changes_back += 1;
+        }
+        Ok(false)
     }
 
     fn report(&mut self, update: ConfigUpdate, verdict: Verdict) -> Result<(), Failure> {

@@ -84,7 +84,7 @@ impl Service {
         }
         if !request.dry_run {
             // A new cluster raises its version a moment after its start. One that is being upgraded keeps the older rules.
-            let need = "a name that starts with '.' needs a cluster at version 9";
+            let need = "a name that starts with .env needs a cluster at version 9";
             let raised = Box::pin(admin.member.await_version(version::DOCUMENTS, need)).await;
             if keys.iter().any(|key| key.name().starts_with('.')) {
                 raised?;

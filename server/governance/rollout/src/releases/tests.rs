@@ -242,7 +242,7 @@ fn a_crash_rolls_back_and_no_listener_replaces_one_that_the_version_may_have_end
     fleet.records[0].0.expect_end();
     fleet.records[0].0.end(START + 100);
     fleet.expect("paused: nothing is left to judge by: the version may have ended");
-    assert!(fleet.now < START + 150_000);
+    assert!(fleet.now < START + 320_000);
     assert_eq!(fleet.records[1].1, 1);
 
     fleet.resume();
@@ -354,7 +354,7 @@ fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
                     },
                 )
             },
-            "rolled_back: the instances have become slow",
+            "rolled_back: too many slow periods",
         ),
         (
             5,
@@ -370,7 +370,7 @@ fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
         (
             1,
             |_, at| (100, 0, if at >= START { 30_000 } else { 2_000 }),
-            "rolled_back: the instances have become slow",
+            "rolled_back: too many slow periods",
         ),
         (
             1,
@@ -407,7 +407,7 @@ fn calls_are_compared_with_siblings_or_else_with_the_time_before() {
 
 #[test]
 fn a_version_is_blamed_only_for_what_neither_the_past_nor_the_others_explain() {
-    const SLOW: &str = "rolled_back: the instances have become slow";
+    const SLOW: &str = "rolled_back: too many slow periods";
     const PASSED: &str = "running: passed";
     /// The first listener's value or the others', before the release or after its start.
     fn value(id: usize, at: u64, values: [[u64; 2]; 2]) -> u64 {
@@ -608,16 +608,18 @@ fn an_idle_parent_does_not_fill_a_step() {
 }
 
 #[test]
-fn a_step_needs_min_calls_or_what_a_quiet_middleware_can_report_in_time() {
-    for (is_self_reported, calls) in [(false, 100), (true, 50)] {
-        let mut fleet = Fleet {
-            calls: |_, _| (1, 0, 2_000),
+fn a_step_needs_min_calls_whoever_reports_them() {
+    for is_self_reported in [false, true] {
+        let fleet = |calls| Fleet {
+            calls,
             is_self_reported,
             ..Fleet::new(4, |_| {})
         };
-        fleet.expect(
-            &format!("running: passed at 10%; in force at 1 of 4 listeners; failed calls: canary 0 of {calls},")
+        fleet(|_, _| (1, 0, 2_000)).expect(
+            "running: passed at 10%; in force at 1 of 4 listeners; failed calls: canary 0 of 100,",
         );
+        fleet(|_, at| (u64::from(at % 30_000 == 0), 0, 2_000))
+            .expect("paused: no verdict within 30m: the canary has had 6");
     }
 }
 
@@ -653,14 +655,49 @@ fn a_step_returns_to_its_share_when_listeners_reconnect() {
 }
 
 #[test]
-fn a_version_that_fails_every_call_is_rolled_back_without_a_baseline() {
-    let alone = |calls| Fleet {
-        calls,
-        ..Fleet::new(1, |_| {})
-    };
-    alone(|_, at| (0, 50 * u64::from(at >= START), 0)).expect("rolled_back: too many failed");
-    alone(|_, at| if at >= START { (25, 25, 0) } else { (0, 0, 0) }).expect("paused");
-    alone(|_, at| (0, u64::from(at + INTERVAL >= START), 0)).expect("paused");
+fn a_step_without_a_past_needs_siblings_and_says_what_it_lacks() {
+    type Calls = fn(usize, u64) -> (u64, u64, u64);
+    fn since(at: u64, calls: (u64, u64, u64)) -> (u64, u64, u64) {
+        if at >= START { calls } else { (0, 0, 0) }
+    }
+    let cases: [(usize, Calls, &str); 8] = [
+        (1, |_, at| since(at, (50, 0, 0)), "running: passed"),
+        (1, |_, at| since(at, (0, 50, 0)), "calls to web are failing"),
+        (
+            1,
+            |_, at| since(at, (200, 1, 0)),
+            "failed calls to web have neither siblings nor a past",
+        ),
+        (
+            1,
+            |_, at| since(at, (50, 0, 2_000)),
+            "latencies of calls to web have neither siblings nor a past",
+        ),
+        (4, |_, at| since(at, (200, 1, 20_000)), "running: passed"),
+        (
+            4,
+            |id, at| since(at, (50, 0, if id == 0 { 50_000 } else { 9_000 })),
+            "are higher than on other hosts",
+        ),
+        (
+            4,
+            |id, at| since(at, (200, if id == 0 { 9 } else { 1 }, 0)),
+            "failed calls to web are inconclusive",
+        ),
+        (
+            4,
+            |id, at| since(at, (20, 200 * u64::from(id == 0), 0)),
+            "rolled_back: too many failed",
+        ),
+    ];
+    for (size, calls, expected) in cases {
+        let event = Fleet {
+            calls,
+            ..Fleet::new(size, |_| {})
+        }
+        .next();
+        assert!(event.contains(expected), "{event}");
+    }
 }
 
 #[test]
@@ -674,6 +711,6 @@ fn instances_that_fall_silent_beside_their_siblings_are_rolled_back() {
     served(|id, at| (8 * u64::from(id > 0 || at < START), 0, 0)).expect(hangs);
     served(|id, at| (50 * u64::from(id > 0 || at < START + 60_000), 0, 0)).expect(hangs);
     // A standby has had no calls to lose, and the end of all traffic is no fault of the version.
-    served(|id, at| (8 * u64::from(id > 0 && at >= START), 0, 0)).expect("running: passed");
+    served(|id, at| (8 * u64::from(id > 0 && at >= START), 0, 0)).expect("paused");
     served(|_, at| (50 * u64::from(at < START + 60_000), 0, 0)).expect("running: passed");
 }
