@@ -67,7 +67,7 @@ def test_generated_files_have_the_values_of_python_dotenv_also_when_they_are_wri
 
 
 def test_a_merged_file_gives_each_reader_the_variables_of_its_files(servers, tmp_path):
-    """ENV_READERS has further commands, one on each line, which print the variables of the file in their last argument."""
+    """ENV_READERS has a further command on each line, which prints the variables of the file in its last argument."""
     server = servers.start("serve")
     readers = [["sh", "-c", '. "$0"; export -p'], ["sh", "-ac", '. "$0"; export -p']]
     readers += [shlex.split(line) for line in os.environ.get("ENV_READERS", "").splitlines()]

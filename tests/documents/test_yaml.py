@@ -7,6 +7,7 @@ version 8 does. YAML_TEST_SUITE is a checkout of the branch `data` of github.com
 import json
 import os
 import random
+import re
 from pathlib import Path
 
 import pytest
@@ -151,8 +152,8 @@ def test_generated_documents_have_the_values_of_libyaml(servers):
     for ordinary, mistyped in generated():
         assert by_server(server, ordinary) == by_libyaml(ordinary) is not None, ordinary
         expected, found = by_libyaml(mistyped), by_server(server, mistyped)
-        # Only YAML 1.1 breaks a line at these letters, or skips a byte order mark in a document.
-        if None not in (expected, found) and not {"\x85", "\u2028", "\ufeff"} & set(mistyped):
+        # Only YAML 1.1 breaks a line at these letters, skips a byte order mark, or ends an anchor at a sign.
+        if None not in (expected, found) and not re.search(r"[\x85\u2028\ufeff]|&a\d+[^\d\s]", mistyped):
             assert found == expected, mistyped
 
 
