@@ -202,11 +202,12 @@ impl Comparison<'_> {
         Rate::with_ratio(now.calls, (own + now.ratio() - before).max(own * factor))
     }
 
-    /// Whether the bad calls are enough to blame the version: most of them are of hosts whose past is known.
+    /// Whether the bad calls are the version's: most are of hosts with a past, and even a short one was far better.
     fn is_attributable(&self, all: Rate) -> bool {
         let new = self.canary.iter().filter(|series| series.before.is_empty());
-        self.usual.is_some()
-            && new.map(|series| total(&series.since).bad).sum::<u64>() <= all.bad / 2
+        let theirs: Rate = new.map(|series| total(&series.since)).sum();
+        let short = total(&pooled(self.canary, |series| &series.before));
+        theirs.bad <= all.bad / 2 && (self.usual.is_some() || all.ratio() > WORSE * short.ratio())
     }
 
     fn latest(&self, periods: &Periods, ms: u64) -> Vec<Rate> {

@@ -16,7 +16,7 @@ const SLOW_FACTOR: u32 = 2;
 /// Scheduling alone doubles a latency of a millisecond, so this is added.
 const SLOW_MARGIN: Duration = Duration::from_millis(5);
 /// The fewest periods whose median is not moved by a single slow call.
-const MIN_PERIODS: usize = 3;
+pub(super) const MIN_PERIODS: usize = 3;
 
 /// Each source's slow periods. One without a past has no periods, unless the plan has a limit.
 pub(super) fn series<'a>(subject: &'a Subject<'_>) -> Vec<Series<'a>> {

@@ -8,9 +8,12 @@ use quorate_traffic::success;
 use quorate_types::{ServiceKey, worker};
 
 use super::BASELINE_MS;
+use super::latency::MIN_PERIODS;
 use super::listeners::{Group, Listener, Step};
 use super::silence::SHARE_INTERVALS;
 use crate::checks::{MADE_CALLS, SERVED_CALLS};
+use crate::evidence::failures_in;
+use crate::judge::Rate;
 
 /// A report reaches a server up to this long after its interval.
 pub(super) const REPORT_DELAY_MS: u64 = 1_000;
@@ -20,10 +23,10 @@ pub(super) struct Source {
     pub(super) id: String,
     pub(super) group: Group,
     /// The calls of this step since the source's latest restart or downtime, and those before the release. For a
-    /// source that is newer than the release, those are its calls before it had the version or this step began.
+    /// new source, those are its calls before it had the version or this step began.
     pub(super) since: Vec<TrafficPoint>,
     pub(super) before: Vec<TrafficPoint>,
-    /// Whether it had no calls before the release.
+    /// Whether it had too few calls before the release to compare with.
     pub(super) is_new: bool,
     /// All calls since shortly before the step.
     pub(super) recent: Vec<TrafficPoint>,
@@ -80,7 +83,8 @@ impl Source {
         };
         let chosen = || listeners.iter().filter(|listener| listener.has_version);
         let mut before = ending(step.release_ms);
-        let is_new = before.is_empty();
+        let calls = before.iter().map(failures_in).sum::<Rate>().calls;
+        let is_new = calls < step.plan.min_calls || before.len() < MIN_PERIODS;
         if is_new {
             let sent = chosen().map(|listener| listener.history.sent_ago_ms);
             before = ending(sent.fold(step.step_ms, u64::max));
