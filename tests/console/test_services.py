@@ -44,7 +44,8 @@ def test_the_list_is_searched_filtered_and_paged(server, visit, traffic, name):
     expect(rows(page, "Services").first).to_contain_text("service-00049")
     page.get_by_label("Health", exact=True).select_option("Unhealthy")
     page.reload()
-    expect(rows(page, "Services")).to_have_text([re.compile("service-00099Down.*1 not up.*0 of 1 callable")])
+    unhealthy = ["ordersUp, but failing", "service-00099Down.*1 not up.*0 of 1 callable"]
+    expect(rows(page, "Services")).to_have_text([re.compile(text) for text in unhealthy])
     check_accessibility(page)
     page.get_by_label("Search services").fill(HOSTILE)
     page.get_by_role("link", name="Clear filters").click()
