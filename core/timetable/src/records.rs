@@ -124,11 +124,11 @@ pub struct Horizon {
 pub enum RunState {
     /// A replica has its run.
     Running,
-    /// Its run was cut off, and no replica has taken it over.
+    /// The time's run was cut off, and no replica has taken it over.
     Unfinished,
     /// Somebody has asked for its run, which has not begun.
     Requested,
-    /// It is not run again.
+    /// The time is not run again.
     Done(Outcome),
 }
 

@@ -436,7 +436,7 @@ enum QueueAction {
 struct QueueControlRequest {
     /// The name of the queue.
     name: String,
-    /// As the command of `quorate queue` with this name.
+    /// The action, named like the command of `quorate queue`.
     action: QueueAction,
     /// The item, for `retry` and `remove`.
     id: Option<String>,

@@ -81,7 +81,8 @@ pub(super) fn judge(
 
     let mut usual = past.of_side(&canary);
     if canary.is_empty() {
-        usual = Some(troubled.iter().filter_map(trouble).sum());
+        // Without siblings, a past with trouble would excuse too much.
+        usual = (!others.is_empty()).then(|| troubled.iter().filter_map(trouble).sum());
         canary = troubled;
     }
     let comparison = Comparison {
@@ -106,7 +107,8 @@ fn take_outlier<'a>(side: &mut Vec<&'a Series<'a>>, measure: Measure) -> Option<
     let scores = rates.iter().enumerate();
     let scores = scores.filter_map(|(index, own)| Some((index, standing_out(*own, all, measure)?)));
     let (worst, _) = scores.max_by(|a, b| a.1.total_cmp(&b.1))?;
-    (side.len() >= MIN_PEERS).then(|| side.remove(worst))
+    let peers = rates.iter().filter(|rate| rate.calls > 0).count();
+    (peers >= MIN_PEERS).then(|| side.remove(worst))
 }
 
 impl Comparison<'_> {

@@ -108,3 +108,13 @@ fn trouble_that_is_not_the_versions_does_not_roll_it_back() {
         assert_ne!(rollout.state(), RolledBack, "{trouble}: {}", rollout.reason);
     }
 }
+
+/// The chosen host has had trouble before the release, which must not excuse the version.
+#[test]
+fn a_past_with_trouble_hides_no_bad_version() {
+    for (seed, truth) in [(808_424, Truth::Faulty), (805_164, Truth::Slow)] {
+        let scenario = Scenario::new(seed).with_ordinary_life();
+        assert_eq!(scenario.truth, truth);
+        assert_ne!(world::run(&scenario).0.state(), Succeeded, "{seed}");
+    }
+}
