@@ -18,7 +18,7 @@ from servers import ROOT, temporary_servers
 
 SECTIONS = "db=local\npool=4\n#---\nspring.config.activate.on-profile=prod\ndb=production\n"
 URL = "url: postgres://app:${secret:p}@db1\n"
-#: Only libyaml reads this.
+#: YAML 1.2 forbids this.
 LIST = 'hosts: [\n  "a",\n  "b"\n]\n'
 
 
