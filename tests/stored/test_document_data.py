@@ -27,6 +27,11 @@ def describe(address):
     return [*(cli(address, "config", *command) for command in commands), read(address, "listener=a"), read(address)]
 
 
+def comparable(text):
+    """Without a version's `base`, which releases before 0.6.0 do not show."""
+    return json.loads(text, object_hook=lambda fields: {name: fields[name] for name in fields.keys() - {"base"}})
+
+
 @pytest.mark.parametrize("directory", ["data", "restored"])
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: archive.name)
 def test_documents_open(archive, directory, tmp_path, monkeypatch):
@@ -35,7 +40,7 @@ def test_documents_open(archive, directory, tmp_path, monkeypatch):
     observe.extract(archive)
     observe.run(observe.QUORATE, "snapshot", "restore", "backup.db", "--data-dir", "restored")
     with serving(directory) as address:
-        assert describe(address) == json.loads(Path("expected.json").read_text())
+        assert comparable(json.dumps(describe(address))) == comparable(Path("expected.json").read_text())
         observe.assert_takes_writes(address)
 
 

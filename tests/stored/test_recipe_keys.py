@@ -58,7 +58,7 @@ def test_items_and_runs_are_read_whole(servers):
         assert queue.put("again", idempotency_key="once") is None
 
         status = run(QUORATE, "schedule", "status", "report", "--output", "json", "--endpoints", server.client).stdout
-        assert [one["outcome"] for one in json.loads(status)["runs"]] == ["failed", "succeeded"]
+        assert [one["outcome"] for one in json.loads(status)["runs"]] == ["unfinished", "failed", "succeeded"]
         assert all(text in status for text in ("Europe/London", "web-1", "no disk"))
 
         times, report = [], client.schedule("report", "0 0 1 1 *", "Europe/London", grace=0)

@@ -313,7 +313,7 @@ fn unreadable_text_is_rejected() {
         line 1: service: is missing; add it
         line 3: invalid YAML or JSON: tabs disallowed within this context (block indentation); indent with spaces, not tabs
         line 2: invalid YAML or JSON: while scanning an anchor or alias, did not find expected alphabetic or numeric character; put quotes around a value that starts with *
-        line 1: invalid YAML or JSON: while parsing a node, did not find expected node content; check the indentation, brackets and quotes up to this line
+        line 1: invalid YAML or JSON: unclosed bracket '{'; check the indentation, brackets and quotes up to this line
         line 3: a second document starts here; put each service's document in a file of its own
         line 2: the text has a control character; remove it, and save the file as UTF-8
         line 1: a key is not a name; write NAME: VALUE, and put quotes around a value that starts with {
@@ -322,7 +322,7 @@ fn unreadable_text_is_rejected() {
         line 12: lists and mappings are nested too deeply; check the brackets and the indentation
         line 12: lists and mappings are nested too deeply; check the brackets and the indentation
         line 2: the document is too large with its aliases expanded; use fewer aliases
-        line 1: invalid YAML or JSON: recursion limit exceeded; check the indentation, brackets and quotes up to this line
+        line 1: lists and mappings are nested too deeply; check the brackets and the indentation
         line 1: lists and mappings are nested too deeply; check the brackets and the indentation
         the document has 65537 bytes; shorten it to 65536, for example with namespace defaults
     "#]].assert_eq(&texts.map(problems).concat());
