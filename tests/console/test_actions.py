@@ -9,7 +9,7 @@ from key_support import at, audited, etcd, put, stored
 from playwright.sync_api import expect
 from policy_support import address, apply, button, confirm
 from servers import QUORATE, ROOT, TIMEOUT
-from test_configuration import act, editor, publish, review
+from test_document_pages import act, editor, publish, review
 
 
 def test_a_queues_items_are_retried_and_removed_and_the_queue_is_paused(server, visit, connect, name):

@@ -7,7 +7,7 @@ from key_support import at, contend
 from playwright.sync_api import expect
 from policy_support import button, confirm
 from services_support import Registry
-from test_configuration import editor, publish, review, route
+from test_document_pages import editor, publish, review, route
 from webhook import Webhook
 
 

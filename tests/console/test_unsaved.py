@@ -9,8 +9,8 @@ from issuer import Issuer, set_up
 from key_support import at, put, stored
 from playwright.sync_api import expect
 from policy_support import DOCUMENT, address, apply, button, confirm
-from test_configuration import editor, publish, review, route
-from test_configuration import stored as stored_document
+from test_document_pages import editor, publish, review, route
+from test_document_pages import stored as stored_document
 from test_shell import log_in, menu
 from tls_proxy import TlsProxy
 

@@ -11,7 +11,13 @@ use crate::{Error, Limit, Rules, Why};
 /// # Errors
 /// The first mistake, or a limit.
 pub fn load(text: &str, rules: &Rules) -> Result<Vec<Node>, Error> {
-    let options = options! { block_scalar_eof_without_line_feed: true };
+    // Above the limit that `compose` checks, which also counts aliases.
+    let depth = rules.max_depth + 2;
+    let options = options! {
+        block_scalar_eof_without_line_feed: true,
+        block_nesting_limit: depth,
+        flow_nesting_limit: depth,
+    };
     let parser = Parser::new_from_str_with_options(text, options);
     let mut events = parser.filter_map(|parsed| match parsed {
         Ok((parsed, span)) => Some(Ok((event(text, parsed, span)?, span.start.line()))),
