@@ -7,13 +7,16 @@ import static java.util.concurrent.TimeUnit.SECONDS;
 import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
+import java.io.OutputStream;
 import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
+import java.lang.ProcessBuilder.Redirect;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Stream;
@@ -27,6 +30,10 @@ import java.util.stream.Stream;
 public final class QuorateServer implements AutoCloseable {
   private static final int START_TIMEOUT_SECONDS = 60;
   private static final int MAX_LOG_BYTES = 65536;
+
+  /** The exit code of {@code publish --wait} if a program rejects the version. */
+  private static final int REJECTED = 11;
+
   private static final Pattern ENDPOINT = Pattern.compile("\"client\":\\s*\\[\\s*\"(.+?)\"");
   private static volatile QuorateServer shared;
 
@@ -124,6 +131,36 @@ public final class QuorateServer implements AutoCloseable {
   /** The client address, as {@code host:port}. */
   public String endpoint() {
     return endpoint;
+  }
+
+  /**
+   * Publishes a configuration document, and returns when each program that reads it has accepted or
+   * rejected it. For a document that a {@code @SpringBootTest} imports, call this in a
+   * {@code @BeforeAll} method.
+   *
+   * @param name {@code NAME} or {@code NAMESPACE/NAME}
+   * @param flags added to {@code quorate config publish}
+   * @throws IllegalArgumentException if the server refuses the content
+   */
+  public void publish(String name, String content, String... flags) {
+    var builder = new ProcessBuilder(binary().toString(), "config", "publish", "-", "--wait");
+    builder.command().addAll(List.of("--name=" + name, "--endpoints=" + endpoint, "--timeout=60"));
+    builder.command().addAll(List.of(flags));
+    builder.environment().keySet().removeIf(variable -> variable.startsWith("QUORATE_"));
+    try {
+      Process command = builder.redirectOutput(Redirect.DISCARD).start();
+      try (OutputStream input = command.getOutputStream()) {
+        input.write(content.getBytes(UTF_8));
+      } catch (IOException unread) {
+        // The command's exit code says why it has not read its input.
+      }
+      String message = new String(command.getErrorStream().readAllBytes(), UTF_8).strip();
+      if (!Set.of(0, REJECTED).contains(command.onExit().join().exitValue())) {
+        throw new IllegalArgumentException(message);
+      }
+    } catch (IOException failure) {
+      throw new UncheckedIOException("cannot publish " + name, failure);
+    }
   }
 
   /** The last 64 KiB of the server's log. It stays available after {@link #close}. */

@@ -31,7 +31,7 @@ final class BlockingInterceptor implements BlockingLoadBalancerInterceptor {
             request.getURI(),
             name -> HeaderAccess.get(request.getHeaders(), name),
             CallContext.current());
-    RemainingChain chain = RemainingChain.of(execution);
+    RemainingChain chain = RemainingChain.of(Transports.strip(execution));
     return BlockingSender.send(
         exchange,
         // A later interceptor may need the caller's thread-locals, such as its security context.

@@ -1,6 +1,5 @@
 package io.quorate.spring;
 
-import io.quorate.Outcome;
 import io.quorate.Verdict;
 import io.quorate.adapter.Attempt;
 import java.io.IOException;
@@ -30,8 +29,7 @@ final class BlockingSender {
         try {
           response = sendOnce(prepare.apply(instance), exchange.attemptTimeout(), anyThread);
         } catch (IOException failure) {
-          Outcome outcome = exchange.outcomeOf(instance, failure);
-          instance = exchange.failed(instance, failure, outcome, true).orElseThrow(() -> failure);
+          instance = exchange.failed(instance, failure, true).orElseThrow(() -> failure);
           continue;
         } catch (UncheckedIOException failure) {
           instance.failed(failure, PickedInstance.outcomeOf(failure));

@@ -27,7 +27,8 @@ import org.springframework.core.env.MutablePropertySources;
 
 /**
  * Keeps the imported prefixes current: each change replaces its property source as a whole, and
- * rebinds the beans. It is skipped if it does not bind, and undone if a listener rejects it.
+ * rebinds the beans. It is skipped if it does not bind, and undone if a listener or a refreshed
+ * bean fails.
  */
 final class ConfigRefresher implements SmartLifecycle {
   private static final Logger LOG = LoggerFactory.getLogger(ConfigRefresher.class);
@@ -35,19 +36,26 @@ final class ConfigRefresher implements SmartLifecycle {
   private final QuorateClient client;
   private final ConfigurableApplicationContext context;
   private final ObjectProvider<RefreshScope> scope;
+  private final RefreshedBeans refreshed;
   private final LastGoodConfig lastGood;
   private final MutablePropertySources sources;
   private final Map<ConfigLocation, Supplier<String>> states = new ConcurrentHashMap<>();
+
+  /** The values with which the application has started. */
+  private final Map<ConfigLocation, ConfigSource> initial = new ConcurrentHashMap<>();
+
   private volatile @Nullable ExecutorService watchers;
 
   ConfigRefresher(
       QuorateClient client,
       ConfigurableApplicationContext context,
       ObjectProvider<RefreshScope> scope,
+      RefreshedBeans refreshed,
       LastGoodConfig lastGood) {
     this.client = client;
     this.context = context;
     this.scope = scope;
+    this.refreshed = refreshed;
     this.lastGood = lastGood;
     sources = context.getEnvironment().getPropertySources();
   }
@@ -60,6 +68,7 @@ final class ConfigRefresher implements SmartLifecycle {
       if (source instanceof ConfigSource imported) {
         states.put(imported.location(), () -> "unavailable");
         ConfigLocation location = imported.location();
+        initial.putIfAbsent(location, imported);
         executor.execute(location.isDocument() ? () -> listen(location) : () -> watch(location));
       }
     }
@@ -94,13 +103,14 @@ final class ConfigRefresher implements SmartLifecycle {
           try (Config config = location.request(client).open();
               var changes = config.changes()) {
             for (ConfigSnapshot snapshot : changes) {
-              boolean accepted =
-                  apply(new ConfigSource(location, snapshot), snapshot.revision()).isEmpty();
+              var next = new ConfigSource(location, snapshot);
+              boolean accepted = apply(next, snapshot.revision()).isEmpty();
               if (accepted) {
                 lastGood.save(client, location);
               }
+              boolean inUse = accepted && outdated(next).isEmpty();
               states.put(
-                  location, () -> accepted ? config.freshness().state().toString() : "rejected");
+                  location, () -> inUse ? config.freshness().state().toString() : "rejected");
             }
             return location;
           } finally {
@@ -137,11 +147,29 @@ final class ConfigRefresher implements SmartLifecycle {
   }
 
   private boolean accepts(ConfigLocation location, ConfigSnapshot values) {
-    Optional<String> culprit = apply(new ConfigSource(location, values), values.revision());
+    var next = new ConfigSource(location, values);
+    Optional<String> culprit = apply(next, values.revision());
     if (culprit.isPresent()) {
       throw new IllegalArgumentException("rejected because of " + culprit.get());
     }
+    // The version is applied, but a release must not take it for tried.
+    Optional<String> outdated = outdated(next);
+    if (outdated.isPresent()) {
+      throw new IllegalStateException(outdated.get());
+    }
     return true;
+  }
+
+  /** Why some of the values that were applied are not in use. */
+  private synchronized Optional<String> outdated(ConfigSource applied) {
+    Optional<String> why =
+        lastGood
+            .outdated(initial.get(applied.location()), applied)
+            .map(
+                "a bean reads the property %s only at the start; restart the application"
+                    ::formatted);
+    why.ifPresent(text -> LOG.warn("{} is only partly in use: {}", applied, text));
+    return why;
   }
 
   /** The culprit, if the values are rejected. */
@@ -163,19 +191,13 @@ final class ConfigRefresher implements SmartLifecycle {
     if (unbound.isPresent()) {
       return reject(next, revision, "the property " + unbound.get());
     }
-    RuntimeException failure = install(next, changed);
-    if (failure == null) {
-      scope.ifAvailable(RefreshScope::refreshAll);
+    Optional<String> culprit = install(next, changed);
+    if (culprit.isEmpty()) {
       LOG.info("applied revision {} of {}: {} changed", revision, next, changed);
-      return Optional.empty();
+      return culprit;
     }
     install(previous, changed);
-    return reject(
-        next,
-        revision,
-        failure.getCause() instanceof BindException cause
-            ? "the property " + cause.getName()
-            : failure.getClass().getName());
+    return reject(next, revision, culprit.get());
   }
 
   /** The culprit is only a name: an exception's message may quote a secret. */
@@ -188,13 +210,18 @@ final class ConfigRefresher implements SmartLifecycle {
     return Optional.of(culprit);
   }
 
-  private @Nullable RuntimeException install(ConfigSource source, Set<String> changed) {
+  /** The culprit, if a bean does not take the values. */
+  private Optional<String> install(ConfigSource source, Set<String> changed) {
     sources.replace(source.getName(), source);
     try {
       context.publishEvent(new EnvironmentChangeEvent(context, changed));
-      return null;
+      scope.ifAvailable(RefreshScope::refreshAll);
+      return refreshed.create().map(name -> "the bean " + name);
     } catch (RuntimeException failure) {
-      return failure;
+      return Optional.of(
+          failure.getCause() instanceof BindException cause
+              ? "the property " + cause.getName()
+              : failure.getClass().getName());
     }
   }
 }

@@ -53,24 +53,9 @@ final class Exchange {
     return retry(last, verdict, false);
   }
 
-  /**
-   * The outcome of an attempt that got no response. It may block for a second.
-   *
-   * <p>An HTTP library that follows a redirect to an unreachable target fails as if it had sent
-   * nothing. So a request that must not run twice is unsent only if its instance is unreachable.
-   */
-  Outcome outcomeOf(PickedInstance last, Throwable failure) {
-    Outcome outcome = PickedInstance.outcomeOf(failure);
-    return outcome == Outcome.CONNECT_FAIL
-            && !CallAttempts.isIdempotent(method)
-            && last.isReachable()
-        ? Outcome.FAIL
-        : outcome;
-  }
-
   /** Reports an attempt that got no response, and returns the retry, if there is one. */
-  Optional<PickedInstance> failed(
-      PickedInstance last, Throwable failure, Outcome outcome, boolean repeatable) {
+  Optional<PickedInstance> failed(PickedInstance last, Throwable failure, boolean repeatable) {
+    Outcome outcome = PickedInstance.outcomeOf(failure);
     last.failed(failure, outcome);
     boolean expired = failure instanceof PolicyTimeoutException;
     return repeatable ? retry(last, Verdict.of(outcome), expired) : Optional.empty();

@@ -26,6 +26,7 @@ import org.springframework.cloud.openfeign.loadbalancer.RetryableFeignBlockingLo
  */
 final class FeignSender extends FeignBlockingLoadBalancerClient {
   private final Exchanges exchanges;
+  private final Client transport;
 
   /** Replaces Spring Cloud's load-balancing clients, and keeps their HTTP library. */
   record Installer(BeanFactory beans) implements BeanPostProcessor {
@@ -54,6 +55,7 @@ final class FeignSender extends FeignBlockingLoadBalancerClient {
         beans.getBean(LoadBalancerClientFactory.class),
         beans.getBeanProvider(LoadBalancerFeignRequestTransformer.class).orderedStream().toList());
     exchanges = beans.getBean(Exchanges.class);
+    transport = Transports.stripped(delegate);
   }
 
   @Override
@@ -78,7 +80,7 @@ final class FeignSender extends FeignBlockingLoadBalancerClient {
                 Request directed =
                     buildRequest(
                         withHeaders(request, instance), instance.direct(url).toString(), instance);
-                return () -> new FeignResponse(getDelegate().execute(directed, noRedirects));
+                return () -> new FeignResponse(transport.execute(directed, noRedirects));
               }));
     } catch (NoEndpointsException none) {
       // As in Spring Cloud's client.

@@ -3,7 +3,11 @@ package io.quorate.spring;
 import io.quorate.Config;
 import io.quorate.QuorateClient;
 import io.quorate.QuorateException;
+import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 import org.slf4j.Logger;
@@ -34,7 +38,21 @@ final class LastGoodConfig implements InstantiationAwareBeanPostProcessor {
 
   /** The name of a property that keeps this source from being bound. */
   Optional<String> unbound(ConfigSource source) {
-    return trial.unbound(source);
+    return trial.with(source).unbound();
+  }
+
+  /** The name of a property that has changed since the start, and that a bean reads only once. */
+  Optional<String> outdated(ConfigSource start, ConfigSource now) {
+    Map<String, String> used = trial.with(start).fixed();
+    Map<String, String> wanted = trial.with(now).fixed();
+    Set<String> names = new TreeSet<>(used.keySet());
+    names.addAll(wanted.keySet());
+    names.removeIf(name -> Objects.equals(used.get(name), wanted.get(name)));
+    // A value such as ${random.uuid} differs each time.
+    Map<String, String> again = names.isEmpty() ? used : trial.with(start).fixed();
+    return names.stream()
+        .filter(name -> Objects.equals(used.get(name), again.get(name)))
+        .findFirst();
   }
 
   /** Writes the prefix's newest values to the cache directory, if there is one and they bind. */

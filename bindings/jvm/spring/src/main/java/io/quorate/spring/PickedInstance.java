@@ -3,10 +3,6 @@ package io.quorate.spring;
 import io.quorate.Outcome;
 import io.quorate.Verdict;
 import io.quorate.adapter.Attempt;
-import java.io.IOException;
-import java.net.InetSocketAddress;
-import java.net.Proxy;
-import java.net.Socket;
 import java.net.URI;
 import java.util.Map;
 import java.util.regex.Pattern;
@@ -19,8 +15,6 @@ import org.springframework.http.HttpStatusCode;
  * The instance of one HTTP attempt, which carries the attempt through Spring Cloud to its report.
  */
 final class PickedInstance extends QuorateServiceInstance {
-  private static final int PROBE_TIMEOUT_MS = 1000;
-
   /** The exceptions of Reactor Netty and Apache HttpClient for the caller's own full pool. */
   private static final Pattern POOL_EXHAUSTED =
       Pattern.compile("PoolAcquire|ConnectionRequestTimeout");
@@ -65,16 +59,6 @@ final class PickedInstance extends QuorateServiceInstance {
       attempt.release();
     } else {
       attempt.end(Verdict.of(outcome), typeOf(failure), Map.of());
-    }
-  }
-
-  /** Whether the instance accepts a connection now. */
-  boolean isReachable() {
-    try (Socket probe = new Socket(Proxy.NO_PROXY)) {
-      probe.connect(new InetSocketAddress(instance().host(), getPort()), PROBE_TIMEOUT_MS);
-      return true;
-    } catch (IOException unreachable) {
-      return false;
     }
   }
 

@@ -11,6 +11,7 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnExpression;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnWebApplication;
+import org.springframework.boot.availability.ApplicationAvailability;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.health.autoconfigure.contributor.ConditionalOnEnabledHealthIndicator;
 import org.springframework.boot.health.contributor.Health;
@@ -79,8 +80,9 @@ public final class QuorateAutoConfiguration {
 
   @Bean
   QuorateRegistration quorateRegistration(
-      QuorateClient client, QuorateProperties properties, Environment environment) {
-    return new QuorateRegistration(client, properties, environment);
+      QuorateClient client, QuorateProperties properties, ConfigurableApplicationContext context) {
+    return new QuorateRegistration(
+        client, properties, context.getEnvironment(), ActuatorHealth.of(context));
   }
 
   @Bean
@@ -99,7 +101,11 @@ public final class QuorateAutoConfiguration {
   static class Registering {
     @Bean
     AutoRegistration quorateAutoRegistration(
-        QuorateRegistration registration, ConfigurableApplicationContext context) {
+        QuorateRegistration registration,
+        ConfigurableApplicationContext context,
+        ObjectProvider<ApplicationAvailability> availability) {
+      // Its health must show the readiness at the first check, so it has to get the event first.
+      availability.getIfUnique();
       return new AutoRegistration(registration, context);
     }
   }
@@ -130,13 +136,23 @@ public final class QuorateAutoConfiguration {
     return RunOnceProcessor::install;
   }
 
-  @Bean(RunOnceJobs.BEAN)
-  static RunOnceJobs quorateRunOnceJobs(
+  @Bean(Jobs.BEAN)
+  static Jobs quorateJobs(
       ObjectProvider<QuorateClient> client,
       ObjectProvider<QuorateProperties> properties,
       ObjectProvider<Environment> environment) {
-    return new RunOnceJobs(
+    return new Jobs(
         client::getObject, () -> properties.getObject().serviceName(environment.getObject()));
+  }
+
+  @Bean
+  static QueueWorkerProcessor quorateQueueWorkers(ConfigurableListableBeanFactory beans) {
+    return new QueueWorkerProcessor(beans);
+  }
+
+  @Bean
+  static RefreshedBeans quorateRefreshedBeans(ConfigurableListableBeanFactory beans) {
+    return new RefreshedBeans(beans);
   }
 
   @Bean
@@ -150,8 +166,9 @@ public final class QuorateAutoConfiguration {
       QuorateClient client,
       ConfigurableApplicationContext context,
       ObjectProvider<RefreshScope> scope,
+      RefreshedBeans refreshed,
       LastGoodConfig lastGood) {
-    return new ConfigRefresher(client, context, scope, lastGood);
+    return new ConfigRefresher(client, context, scope, refreshed, lastGood);
   }
 
   @Configuration(proxyBeanMethods = false)

@@ -7,12 +7,10 @@ import io.quorate.adapter.OpenTelemetryTracing;
 import io.quorate.adapter.Tracing;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.ObjectProvider;
-import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
-import org.springframework.boot.http.client.ClientHttpRequestFactoryBuilder;
 import org.springframework.cloud.client.ConditionalOnDiscoveryEnabled;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerAutoConfiguration;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerRequestTransformer;
@@ -74,19 +72,7 @@ public final class QuorateLoadBalancerAutoConfiguration {
   @Bean
   @SuppressWarnings("removal") // Applications still use RestTemplate.
   RestTemplateCustomizer quorateRestTemplateCustomizer(BlockingInterceptor interceptor) {
-    return template -> {
-      NoRedirects.apply(template);
-      template.getInterceptors().add(interceptor);
-    };
-  }
-
-  @Configuration(proxyBeanMethods = false)
-  @ConditionalOnClass(ClientHttpRequestFactoryBuilder.class)
-  static class Transports {
-    @Bean
-    static NoRedirects.InBoot quorateNoRedirects(ConfigurableListableBeanFactory beans) {
-      return new NoRedirects.InBoot(beans);
-    }
+    return template -> template.getInterceptors().add(interceptor);
   }
 
   @Configuration(proxyBeanMethods = false)

@@ -100,6 +100,8 @@ public record QuorateProperties(
    * @param version Version of the instance.
    * @param metadata Metadata of the instance.
    * @param ttl Time without a heartbeat after which the instance is removed.
+   * @param healthInterval Time between the checks of the actuator's health. With 0, the instance
+   *     ignores that health.
    */
   public record Registration(
       @DefaultValue("true") boolean enabled,
@@ -109,12 +111,19 @@ public record QuorateProperties(
       @Nullable Integer weight,
       @Nullable String version,
       @DefaultValue Map<String, String> metadata,
-      @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration ttl) {
-    /** Checks the TTL here, where the error can name the property. */
+      @DurationUnit(ChronoUnit.SECONDS) @Nullable Duration ttl,
+      @DurationUnit(ChronoUnit.SECONDS) @DefaultValue("10s") Duration healthInterval) {
+    /** Checks the durations here, where the error can name the property. */
     public Registration {
       if (ttl != null
           && (ttl.compareTo(Duration.ofSeconds(1)) < 0 || ttl.compareTo(Duration.ofHours(1)) > 0)) {
         throw new IllegalArgumentException("quorate.registration.ttl must be between 1s and 1h");
+      }
+      if (!healthInterval.isZero()
+          && (healthInterval.toMillis() < 10
+              || healthInterval.compareTo(Duration.ofHours(1)) > 0)) {
+        throw new IllegalArgumentException(
+            "quorate.registration.health-interval must be between 10ms and 1h, or 0");
       }
     }
   }

@@ -18,6 +18,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ArrayBlockingQueue;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
@@ -42,7 +43,11 @@ public final class QuorateRegistration
   private final QuorateClient client;
   private final QuorateProperties properties;
   private final Environment environment;
+  private final Optional<Callable<Boolean>> health;
   private volatile InstanceStatus status = InstanceStatus.UP;
+
+  /** The status that the servers were last told of, apart from the results of health checks. */
+  private volatile InstanceStatus sent = InstanceStatus.UP;
 
   /** Null unless the instance is meant to be registered, or drains. */
   private volatile @Nullable Listing listing;
@@ -53,10 +58,15 @@ public final class QuorateRegistration
       CompletableFuture<Optional<Registration>> registered,
       ExecutorService updater) {}
 
-  QuorateRegistration(QuorateClient client, QuorateProperties properties, Environment environment) {
+  QuorateRegistration(
+      QuorateClient client,
+      QuorateProperties properties,
+      Environment environment,
+      Optional<Callable<Boolean>> health) {
     this.client = client;
     this.properties = properties;
     this.environment = environment;
+    this.health = health.filter(check -> !properties.registration().healthInterval().isZero());
   }
 
   /** The SDK's registration, to change the weight or the metadata; empty until there is one. */
@@ -134,7 +144,8 @@ public final class QuorateRegistration
             new ArrayBlockingQueue<>(1),
             new DaemonThreads("quorate-registration"),
             new ThreadPoolExecutor.DiscardPolicy());
-    InstanceStatus initial = status;
+    InstanceStatus initial = isChecked(status) ? InstanceStatus.STARTING : status;
+    sent = initial;
     var serving = new Serving(client);
     var registered =
         serving.registerAsync(getServiceId(), configuredHost() + ":" + getPort(), options(initial));
@@ -218,9 +229,23 @@ public final class QuorateRegistration
     Retrying.untilDone(
         "update the status of " + getServiceId(),
         () -> {
-          registered.update(new InstanceUpdate().status(status));
+          InstanceStatus next = status;
+          if (!isChecked(next)) {
+            registered.update(new InstanceUpdate().status(next));
+          } else if (sent != next) {
+            // The first check decides whether it is up.
+            registered.update(new InstanceUpdate().status(InstanceStatus.STARTING));
+            registered.check(
+                () -> status == InstanceStatus.UP && health.get().call(),
+                properties.registration().healthInterval());
+          }
+          sent = next;
           return registered;
         });
+  }
+
+  private boolean isChecked(InstanceStatus wanted) {
+    return wanted == InstanceStatus.UP && health.isPresent();
   }
 
   /** The core replaces a wildcard by the local address of its connection. */

@@ -19,7 +19,6 @@ import org.springframework.web.reactive.function.client.ExchangeFunction;
 import org.springframework.web.reactive.function.client.WebClientRequestException;
 import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
-import reactor.core.scheduler.Schedulers;
 
 /** Sends the requests of a {@code @LoadBalanced} {@code WebClient}. */
 final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
@@ -47,7 +46,7 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
                   context.getOrDefault(CallContext.class, CallContext.current()));
           return exchange
               .firstLater(null)
-              .flatMap(new Sender(exchange, request, next)::send)
+              .flatMap(new Sender(exchange, request, Transports.strip(next))::send)
               .doOnDiscard(PickedInstance.class, instance -> instance.attempt().release());
         });
   }
@@ -101,14 +100,10 @@ final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
         }
         return Mono.error(failure);
       }
-      return Mono.fromCallable(() -> exchange.outcomeOf(instance, failure))
-          .subscribeOn(Schedulers.boundedElastic())
-          .flatMap(
-              outcome ->
-                  exchange
-                      .failed(instance, failure, outcome, repeatable)
-                      .map(this::send)
-                      .orElseGet(() -> Mono.error(failure)));
+      return exchange
+          .failed(instance, failure, repeatable)
+          .map(this::send)
+          .orElseGet(() -> Mono.error(failure));
     }
 
     private ClientResponse limit(ClientResponse response) {

@@ -1,15 +1,12 @@
 package io.quorate.spring;
 
-import static java.util.Objects.requireNonNullElse;
 import static org.springframework.core.annotation.AnnotatedElementUtils.findMergedAnnotation;
-import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnotation;
 
 import io.quorate.HoldLimits;
 import io.quorate.QuorateClient;
 import io.quorate.Schedule;
 import java.lang.reflect.Method;
 import java.time.Duration;
-import java.time.temporal.ChronoUnit;
 import java.util.Optional;
 import java.util.TimeZone;
 import java.util.function.BiFunction;
@@ -21,11 +18,7 @@ import org.springframework.beans.factory.config.BeanDefinition;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.beans.factory.support.RootBeanDefinition;
-import org.springframework.boot.convert.DurationStyle;
-import org.springframework.core.KotlinDetector;
-import org.springframework.core.ReactiveAdapterRegistry;
 import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
 import org.springframework.scheduling.annotation.Schedules;
@@ -43,9 +36,9 @@ import org.springframework.util.StringValueResolver;
 final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
   private static final Logger LOG = LoggerFactory.getLogger(RunOnceProcessor.class);
 
-  private StringValueResolver placeholders = text -> text;
+  private JobMethods attributes = new JobMethods(text -> text);
   private BeanFactory beans;
-  private volatile RunOnceJobs jobs;
+  private volatile Jobs jobs;
 
   /**
    * Takes the place of the processor that {@code @EnableScheduling} has defined. Its bean has a
@@ -72,7 +65,7 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
   @Override
   public void setEmbeddedValueResolver(StringValueResolver resolver) {
     super.setEmbeddedValueResolver(resolver);
-    placeholders = resolver;
+    attributes = new JobMethods(resolver);
   }
 
   @Override
@@ -114,32 +107,27 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
 
   private void add(RunOnce once, Scheduled scheduled, Method method, Object bean, Task task) {
     Class<?> type = ClassUtils.getUserClass(AopProxyUtils.ultimateTargetClass(bean));
-    if (KotlinDetector.isSuspendingFunction(method)
-        || ReactiveAdapterRegistry.getSharedInstance().getAdapter(method.getReturnType()) != null
-        || hasAnnotation(method, Async.class)
-        || hasAnnotation(type, Async.class)) {
-      throw new IllegalArgumentException(
-          "it would return before its work has ended; make it a blocking method without @Async");
-    }
+    JobMethods.requireBlocking(type, method);
     if (!(task instanceof CronTask || task instanceof IntervalTask)) {
       throw new IllegalArgumentException("its @Scheduled needs cron, fixedRate or fixedDelay");
     }
-    String name = resolve(once.name()).orElse(type.getSimpleName() + "." + method.getName());
-    Optional<Duration> ttl = duration(once.ttl());
-    Optional<HoldLimits> limits = duration(once.maxHold()).map(new HoldLimits()::maxHold);
-    BiFunction<QuorateClient, String, Schedule> define =
-        (client, fullName) -> {
-          Schedule schedule = schedule(client, fullName, scheduled, task);
+    String name =
+        attributes.text(once.name()).orElse(type.getSimpleName() + "." + method.getName())
+            + suffix(scheduled, method);
+    Optional<Duration> ttl = attributes.duration(once.ttl());
+    Optional<HoldLimits> limits = attributes.limits(once.maxHold());
+    BiFunction<QuorateClient, String, Runnable> loop =
+        (client, service) -> {
+          Schedule schedule = schedule(client, service + "/" + name, scheduled, task);
           ttl.ifPresent(schedule::ttl);
           limits.ifPresent(schedule::limits);
-          return schedule;
+          schedule.validate();
+          return () -> schedule.run(run -> Jobs.call(task.getRunnable()));
         };
     Duration delay =
         task instanceof IntervalTask periodic ? periodic.getInitialDelayDuration() : Duration.ZERO;
-    jobs = beans.getBean(RunOnceJobs.BEAN, RunOnceJobs.class);
-    jobs.add(
-        new RunOnceJobs.Job(
-            bean, name + suffix(scheduled, method), define, delay, task.getRunnable()));
+    jobs = beans.getBean(Jobs.BEAN, Jobs.class);
+    jobs.add(new Jobs.Job(bean, name, loop, delay));
   }
 
   private Schedule schedule(QuorateClient client, String name, Scheduled scheduled, Task task) {
@@ -149,7 +137,8 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
       return task instanceof FixedDelayTask ? schedule.grace(Duration.ZERO) : schedule;
     }
     TimeZone zone =
-        resolve(scheduled.zone())
+        attributes
+            .text(scheduled.zone())
             .map(StringUtils::parseTimeZoneString)
             .orElse(TimeZone.getDefault());
     return client
@@ -166,16 +155,6 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
     return index > 0 ? "-" + (index + 1) : "";
   }
 
-  private Optional<String> resolve(String text) {
-    return Optional.of(requireNonNullElse(placeholders.resolveStringValue(text), ""))
-        .filter(resolved -> !resolved.isEmpty());
-  }
-
-  private Optional<Duration> duration(String text) {
-    return resolve(text)
-        .map(resolved -> DurationStyle.detectAndParse(resolved, ChronoUnit.SECONDS));
-  }
-
   /** Reads an annotation by Spring's own rules. It has no scheduler, so its task never starts. */
   private final class Parser extends ScheduledAnnotationBeanPostProcessor {
     /** That of the enclosing processor has the application's observation registry. */
@@ -186,7 +165,7 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
 
     /** Empty for a disabled cron expression. */
     Optional<Task> parse(Scheduled scheduled, Method method, Object bean) {
-      setEmbeddedValueResolver(placeholders);
+      setEmbeddedValueResolver(attributes.placeholders());
       processScheduled(scheduled, method, bean);
       return getScheduledTasks().stream().map(ScheduledTask::getTask).findAny();
     }

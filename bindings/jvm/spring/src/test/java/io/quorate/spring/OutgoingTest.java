@@ -8,7 +8,6 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.params.provider.EnumSource.Mode.EXCLUDE;
 
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpHandler;
@@ -28,8 +27,6 @@ import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.net.URI;
-import java.net.http.HttpClient;
-import java.net.http.HttpClient.Redirect;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
@@ -43,7 +40,6 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
-import org.springframework.boot.restclient.autoconfigure.RestClientBuilderConfigurer;
 import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 import org.springframework.cloud.client.discovery.ReactiveDiscoveryClient;
@@ -57,12 +53,9 @@ import org.springframework.core.task.support.ContextPropagatingTaskDecorator;
 import org.springframework.http.HttpEntity;
 import org.springframework.http.HttpMethod;
 import org.springframework.http.client.JdkClientHttpRequestFactory;
-import org.springframework.http.client.reactive.JdkClientHttpConnector;
-import org.springframework.web.client.ResourceAccessException;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
-import org.springframework.web.reactive.function.client.WebClientRequestException;
 import reactor.core.publisher.Flux;
 
 /** The load-balanced clients of one application, against plain HTTP servers. */
@@ -81,18 +74,6 @@ class OutgoingTest {
     @LoadBalanced
     RestClient.Builder restClient() {
       return RestClient.builder();
-    }
-
-    /** With Boot's settings, which follow redirects. */
-    @Bean
-    @LoadBalanced
-    RestClient.Builder configured(RestClientBuilderConfigurer configurer) {
-      return configurer.configure(RestClient.builder());
-    }
-
-    @Bean
-    RestClient plain(RestClientBuilderConfigurer configurer) {
-      return configurer.configure(RestClient.builder()).build();
     }
 
     /** On HttpURLConnection, which ignores interrupts. */
@@ -120,19 +101,12 @@ class OutgoingTest {
   enum Client {
     REST_CLIENT,
     REST_TEMPLATE,
-    BOOTS_REST_CLIENT,
     WEB_CLIENT,
     FEIGN;
 
     String send(HttpMethod method, String url) {
       return switch (this) {
-        case REST_CLIENT, BOOTS_REST_CLIENT ->
-            rest(this == REST_CLIENT ? "restClient" : "configured")
-                .build()
-                .method(method)
-                .uri(url)
-                .retrieve()
-                .body(String.class);
+        case REST_CLIENT -> rest().build().method(method).uri(url).retrieve().body(String.class);
         case REST_TEMPLATE ->
             application
                 .getBean(RestTemplate.class)
@@ -175,7 +149,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
+  @EnumSource
   void routesByThePolicyAndPassesTheContextOn(Client http) throws Exception {
     serve("1", request -> respond(request, 200, "stable"));
     serve("2", request -> respond(request, 200, context(request)));
@@ -196,7 +170,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
+  @EnumSource
   void retriesAPostOnlyIfItWasNotSent(Client http) throws Exception {
     Class<? extends Exception> none =
         http == Client.FEIGN ? FeignException.ServiceUnavailable.class : NoEndpointsException.class;
@@ -218,7 +192,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
+  @EnumSource
   void enforcesTheTimeoutOfEachAttempt(Client http) throws Exception {
     for (int i = 0; i < 2; i++) {
       serve("1", request -> requests.incrementAndGet());
@@ -230,7 +204,7 @@ class OutgoingTest {
   }
 
   @ParameterizedTest
-  @EnumSource(mode = EXCLUDE, names = "BOOTS_REST_CLIENT")
+  @EnumSource
   void enforcesTheTimeoutOnTheBody(Client http) throws Exception {
     String large = "x".repeat(200_000);
     serve(
@@ -255,7 +229,7 @@ class OutgoingTest {
     serve("1", request -> respond(request, 200, request.getRequestURI().toString()));
     String target = "/a%2Fb?q=a%20b&signature=YQ==&q=c";
     URI url = URI.create("http://" + service + target);
-    assertEquals(target, rest("restClient").build().get().uri(url).retrieve().body(String.class));
+    assertEquals(target, rest().build().get().uri(url).retrieve().body(String.class));
     assertEquals(target, web().get().uri(url).retrieve().bodyToMono(String.class).block());
   }
 
@@ -274,7 +248,8 @@ class OutgoingTest {
     Policies.apply(client, service, "call: {timeout: 100ms}");
     List<Thread> threads = new ArrayList<>();
     RestClient http =
-        rest("restClient")
+        rest()
+            .requestFactory(new JdkClientHttpRequestFactory())
             .requestInterceptor(
                 (request, body, next) -> {
                   threads.add(Thread.currentThread());
@@ -318,51 +293,23 @@ class OutgoingTest {
     assertEquals(3, requests.get());
   }
 
+  /** On Apache HttpClient, which Spring prefers. {@link TransportComparison} has the others. */
   @ParameterizedTest
   @EnumSource
-  void returnsARedirectInsteadOfFollowingIt(Client http) throws Exception {
-    int elsewhere = listen(request -> respond(request, 200, "" + requests.incrementAndGet()));
-    serve("1", request -> redirect(request, elsewhere));
+  void theLibraryNeitherRepeatsNorRedirectsARequest(Client http) throws Exception {
+    int elsewhere = listen(request -> respond(request, 200, "" + requests.addAndGet(100)));
+    serve(
+        "1",
+        request -> {
+          request.getResponseHeaders().set("location", "http://127.0.0.1:" + elsewhere + "/");
+          respond(request, requests.incrementAndGet() == 1 ? 503 : 302, "moved");
+        });
+    assertThrows(RuntimeException.class, () -> http.send(HttpMethod.POST, "http://" + service));
     try {
       assertEquals("moved", http.get(service));
     } catch (FeignException notSuccessful) {
       assertEquals(302, notSuccessful.status());
     }
-    assertEquals(0, requests.get());
-  }
-
-  @Test
-  void otherClientsStillFollowRedirects() throws Exception {
-    int elsewhere = listen(request -> respond(request, 200, "arrived"));
-    String url = "http://127.0.0.1:" + listen(request -> redirect(request, elsewhere));
-    RestClient http = application.getBean("plain", RestClient.class);
-    assertEquals("arrived", http.get().uri(url).retrieve().body(String.class));
-  }
-
-  @Test
-  void aPostIsNotRepeatedIfTheApplicationsOwnTransportFollowsItsRedirect() throws Exception {
-    int unreachable = refusingPort();
-    for (int i = 0; i < 2; i++) {
-      serve(
-          "1",
-          request -> {
-            requests.incrementAndGet();
-            redirect(request, unreachable);
-          });
-    }
-    HttpClient following = HttpClient.newBuilder().followRedirects(Redirect.ALWAYS).build();
-    String url = "http://" + service;
-
-    var blocking = rest("restClient").requestFactory(new JdkClientHttpRequestFactory(following));
-    assertThrows(
-        ResourceAccessException.class,
-        () -> blocking.build().post().uri(url).retrieve().toBodilessEntity());
-    assertEquals(1, requests.get());
-
-    var reactive = web().mutate().clientConnector(new JdkClientHttpConnector(following));
-    assertThrows(
-        WebClientRequestException.class,
-        () -> reactive.build().post().uri(url).retrieve().toBodilessEntity().block());
     assertEquals(2, requests.get());
   }
 
@@ -416,8 +363,8 @@ class OutgoingTest {
     assertEquals(instances.get(0), application.getBean(LoadBalancerClient.class).choose(service));
   }
 
-  private static RestClient.Builder rest(String bean) {
-    return application.getBean(bean, RestClient.Builder.class).clone();
+  private static RestClient.Builder rest() {
+    return application.getBean(RestClient.Builder.class).clone();
   }
 
   private static WebClient web() {
@@ -462,11 +409,6 @@ class OutgoingTest {
         Stream.of("quorate-caller", "baggage", "traceparent")
             .map(request.getRequestHeaders()::getFirst)
             .toList());
-  }
-
-  private static void redirect(HttpExchange request, int port) throws IOException {
-    request.getResponseHeaders().set("location", "http://127.0.0.1:" + port + "/");
-    respond(request, 302, "moved");
   }
 
   private static void respond(HttpExchange request, int status, String text) throws IOException {

@@ -223,7 +223,12 @@ class ProviderTest {
         List.of(instance.zone(), instance.version(), instance.metadata()));
     AvailabilityChangeEvent.publish(application, ReadinessState.REFUSING_TRAFFIC);
     awaitStatus(observer, service, InstanceStatus.DRAINING);
-    new QuorateServiceRegistry().setStatus(application.getBean(QuorateRegistration.class), "up");
+    AvailabilityChangeEvent.publish(application, ReadinessState.ACCEPTING_TRAFFIC);
+    awaitStatus(observer, service, InstanceStatus.UP);
+    QuorateRegistration registration = application.getBean(QuorateRegistration.class);
+    new QuorateServiceRegistry().setStatus(registration, "down");
+    awaitStatus(observer, service, InstanceStatus.DOWN);
+    new QuorateServiceRegistry().setStatus(registration, "up");
     awaitStatus(observer, service, InstanceStatus.UP);
   }
 

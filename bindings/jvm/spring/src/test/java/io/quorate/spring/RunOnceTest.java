@@ -104,7 +104,7 @@ class RunOnceTest {
   void aShutdownWaitsForTheRunInProgress() {
     try (var application = start(Slow.class)) {
       Slow slow = application.getBean(Slow.class);
-      RunOnceJobs jobs = application.getBean(RunOnceJobs.class);
+      Jobs jobs = application.getBean(Jobs.class);
       eventually(() -> slow.starts.get() == 1);
       var closed = CompletableFuture.runAsync(application::close);
       eventually(() -> !jobs.isRunning());
