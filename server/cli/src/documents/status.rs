@@ -269,7 +269,7 @@ async fn warn_if_rejected(context: &Context, key: ServiceKey, version: u64, dead
     if let Some(why) = first_rejection(&latest) {
         let (name, rejected, total) = (full_name(&key), latest.rejected, latest.total);
         warn(format!(
-            "version {version} of {name} {why}; {rejected} of {total} listeners keep their earlier values; {REMEDY}"
+            "version {version} of {name} {why}; {rejected} of {total} listeners reject it; {REMEDY}"
         ));
     }
 }

@@ -1,5 +1,6 @@
 package io.quorate.spring;
 
+import java.lang.annotation.Annotation;
 import java.lang.reflect.Executable;
 import java.lang.reflect.Method;
 import java.util.ArrayList;
@@ -12,13 +13,17 @@ import org.springframework.beans.factory.annotation.Value;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.beans.factory.support.RootBeanDefinition;
 import org.springframework.core.MethodParameter;
+import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.convert.TypeDescriptor;
 import org.springframework.core.env.PropertyResolver;
+import org.springframework.scheduling.annotation.Scheduled;
+import org.springframework.scheduling.support.CronExpression;
 import org.springframework.util.ClassUtils;
 import org.springframework.util.ReflectionUtils;
 
-/** A field or a parameter whose {@code @Value} has placeholders, and no SpEL. */
-record InjectedValue(String expression, TypeDescriptor type) {
+/** A {@code @Value}, or an attribute of a job's annotation, that has placeholders and no SpEL. */
+record InjectedValue(String expression, TypeDescriptor type, boolean isCron) {
+  private static final TypeDescriptor TEXT = TypeDescriptor.valueOf(String.class);
   private static final Pattern PLACEHOLDER = Pattern.compile("\\$\\{([^:}]+)");
 
   /** Those of a bean's class and of its factory method. A scoped proxy has none of its own. */
@@ -42,13 +47,26 @@ record InjectedValue(String expression, TypeDescriptor type) {
         add(new TypeDescriptor(MethodParameter.forExecutable(maker, index)), all);
       }
     }
+    ReflectionUtils.doWithMethods(own, method -> addJob(method, all));
+    all.removeIf(value -> !value.expression.contains("${") || value.expression.contains("#{"));
     return all;
+  }
+
+  private static void addJob(Method method, List<InjectedValue> all) {
+    for (var kind : List.of(Scheduled.class, RunOnce.class, QueueWorker.class)) {
+      for (Annotation annotation : method.getAnnotationsByType(kind)) {
+        AnnotationUtils.getAnnotationAttributes(annotation)
+            .forEach(
+                (name, value) ->
+                    all.add(new InjectedValue(value.toString(), TEXT, name.equals("cron"))));
+      }
+    }
   }
 
   private static void add(TypeDescriptor type, List<InjectedValue> all) {
     Value value = type.getAnnotation(Value.class);
-    if (value != null && value.value().contains("${") && !value.value().contains("#{")) {
-      all.add(new InjectedValue(value.value(), type));
+    if (value != null) {
+      all.add(new InjectedValue(value.value(), type, false));
     }
   }
 
@@ -65,7 +83,9 @@ record InjectedValue(String expression, TypeDescriptor type) {
       if (!text.contains("#{")) {
         converter.convertIfNecessary(text, type.getType(), type);
       }
-      return Optional.of(text);
+      boolean isSchedule = isCron && !text.isEmpty() && !text.equals(Scheduled.CRON_DISABLED);
+      return Optional.of(text)
+          .filter(cron -> !isSchedule || CronExpression.isValidExpression(cron));
     } catch (IllegalArgumentException | TypeMismatchException invalid) {
       return Optional.empty();
     }

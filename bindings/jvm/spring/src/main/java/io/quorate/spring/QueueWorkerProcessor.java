@@ -1,5 +1,6 @@
 package io.quorate.spring;
 
+import static java.util.Objects.requireNonNullElse;
 import static org.springframework.core.annotation.AnnotatedElementUtils.findMergedAnnotation;
 
 import io.quorate.Claim;
@@ -95,6 +96,8 @@ final class QueueWorkerProcessor implements DestructionAwareBeanPostProcessor {
               },
               Duration.ZERO));
     } catch (IllegalArgumentException invalid) {
+      // Its other jobs have started.
+      beans.destroyBean(requireNonNullElse(AopProxyUtils.getSingletonTarget(bean), bean));
       throw new IllegalStateException(
           "invalid @QueueWorker method %s: %s".formatted(method.getName(), invalid.getMessage()),
           invalid);

@@ -7,6 +7,7 @@ import io.quorate.adapter.OpenTelemetryTracing;
 import io.quorate.adapter.Tracing;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -73,6 +74,18 @@ public final class QuorateLoadBalancerAutoConfiguration {
   @SuppressWarnings("removal") // Applications still use RestTemplate.
   RestTemplateCustomizer quorateRestTemplateCustomizer(BlockingInterceptor interceptor) {
     return template -> template.getInterceptors().add(interceptor);
+  }
+
+  /** Spring Cloud Gateway on Spring MVC sends with a client of its own, past all interceptors. */
+  @Bean
+  static BeanPostProcessor quorateGatewayTransport() {
+    return new BeanPostProcessor() {
+      @Override
+      public Object postProcessBeforeInitialization(Object bean, String name) {
+        boolean sends = bean.getClass().getSimpleName().equals("RestClientProxyExchange");
+        return sends ? Transports.strip(bean) : bean;
+      }
+    };
   }
 
   @Configuration(proxyBeanMethods = false)

@@ -1,5 +1,6 @@
 package io.quorate.spring;
 
+import static java.util.Objects.requireNonNullElse;
 import static org.springframework.core.annotation.AnnotatedElementUtils.findMergedAnnotation;
 
 import io.quorate.HoldLimits;
@@ -7,6 +8,9 @@ import io.quorate.QuorateClient;
 import io.quorate.Schedule;
 import java.lang.reflect.Method;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Map;
 import java.util.Optional;
 import java.util.TimeZone;
 import java.util.function.BiFunction;
@@ -38,6 +42,10 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
 
   private JobMethods attributes = new JobMethods(text -> text);
   private BeanFactory beans;
+
+  /** The proxies that have tasks, by their targets. */
+  private final Map<Object, Object> proxies = Collections.synchronizedMap(new IdentityHashMap<>());
+
   private volatile Jobs jobs;
 
   /**
@@ -92,14 +100,32 @@ final class RunOnceProcessor extends ScheduledAnnotationBeanPostProcessor {
     }
   }
 
+  /** Spring would keep for good the tasks of a bean that fails here, and Spring 6 a proxy's too. */
+  @Override
+  public Object postProcessAfterInitialization(Object bean, String name) {
+    Object target = requireNonNullElse(AopProxyUtils.getSingletonTarget(bean), bean);
+    try {
+      super.postProcessAfterInitialization(bean, name);
+    } catch (RuntimeException failure) {
+      postProcessBeforeDestruction(bean, name);
+      postProcessBeforeDestruction(target, name);
+      throw failure;
+    }
+    if (target != bean && super.requiresDestruction(bean)) {
+      proxies.put(target, bean);
+    }
+    return bean;
+  }
+
   @Override
   public boolean requiresDestruction(Object bean) {
-    return super.requiresDestruction(bean) || jobs != null && jobs.hasJobsOf(bean);
+    return super.requiresDestruction(proxies.getOrDefault(bean, bean))
+        || jobs != null && jobs.hasJobsOf(bean);
   }
 
   @Override
   public void postProcessBeforeDestruction(Object bean, String name) {
-    super.postProcessBeforeDestruction(bean, name);
+    super.postProcessBeforeDestruction(requireNonNullElse(proxies.remove(bean), bean), name);
     if (jobs != null) {
       jobs.removeJobsOf(bean);
     }

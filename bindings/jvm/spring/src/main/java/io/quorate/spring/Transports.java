@@ -71,6 +71,7 @@ final class Transports {
       case "org.springframework.http.client.ClientHttpRequestExecution",
           "org.springframework.http.client.InterceptingClientHttpRequest",
           "org.springframework.http.client.ClientHttpRequest",
+          "org.springframework.web.client.RestClient",
           "org.springframework.web.reactive.function.client.ExchangeFunction" ->
           Transports::strip;
       case "org.springframework.http.client.ClientHttpRequestFactory" -> Transports::factory;

@@ -29,6 +29,7 @@ import org.springframework.boot.health.contributor.HealthIndicator;
 import org.springframework.cloud.context.config.annotation.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.scheduling.annotation.Scheduled;
 
 /** The servers show the version that an application uses, and the health that it has. */
 class InUseTest {
@@ -51,6 +52,9 @@ class InUseTest {
     String greeting(@Value("${greeting:none}") String greeting) {
       return greeting;
     }
+
+    @Scheduled(cron = "${sweep:-}")
+    void sweep() {}
   }
 
   @Test
@@ -70,6 +74,8 @@ class InUseTest {
                 new Case("shop.limit: 2\npoolSize: 20", 5, "shop.limit only at the start"),
                 new Case("shop.limit: 1\npoolSize: 2\ngreeting: hi", 50, "greeting only at"),
                 new Case("shop.limit: 1\npoolSize: 4", 25, "\"in_force\":1"),
+                new Case("shop.limit: 1\npoolSize: 4\nsweep: '@daily'", 25, "sweep only at"),
+                new Case("shop.limit: 1\npoolSize: 4\nsweep: often", 25, "of the property sweep"),
                 new Case("shop.limit: 1\npoolSize: 0", 25, "because of the bean share"),
                 new Case("shop.limit: 1\npoolSize: 4", 25, "\"in_force\":1"),
                 new Case("shop.limit: 1\npoolSize: 4x", 25, "because of the property pool-size"))) {

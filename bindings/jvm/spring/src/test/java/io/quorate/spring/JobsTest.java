@@ -19,6 +19,10 @@ import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.WebApplicationType;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
+import org.springframework.cache.CacheManager;
+import org.springframework.cache.annotation.Cacheable;
+import org.springframework.cache.annotation.EnableCaching;
+import org.springframework.cache.support.NoOpCacheManager;
 import org.springframework.cloud.autoconfigure.RefreshAutoConfiguration;
 import org.springframework.cloud.context.config.annotation.RefreshScope;
 import org.springframework.context.ConfigurableApplicationContext;
@@ -33,7 +37,13 @@ class JobsTest {
 
   @ImportAutoConfiguration({QuorateAutoConfiguration.class, RefreshAutoConfiguration.class})
   @EnableScheduling
+  @EnableCaching
   static class Base {
+    @Bean
+    CacheManager caches() {
+      return new NoOpCacheManager();
+    }
+
     @Bean
     Seen seen() {
       return new Seen(ConcurrentHashMap.newKeySet());
@@ -60,8 +70,15 @@ class JobsTest {
     }
 
     @Scheduled(fixedRate = 100)
+    @Scheduled(fixedRateString = "${rate:1000}")
     void everywhere() {
       calls.add("everywhere " + batch);
+    }
+
+    /** Gives the bean a proxy, as a transaction would. */
+    @Cacheable("none")
+    public int cached() {
+      return batch;
     }
 
     @QueueWorker("${spring.application.name}-queue")
@@ -84,6 +101,11 @@ class JobsTest {
           client.queue(name + "-queue").put("item");
           eventually(() -> calls.contains("item" + suffix));
         }
+        // The bean fails after its first task is scheduled.
+        client.put(name + "-config/rate", "never");
+        ConfigRefresher refresher = application.getBean(ConfigRefresher.class);
+        eventually(() -> refresher.states().containsValue("rejected"));
+        assertEquals(2, application.getBean(RunOnceProcessor.class).getScheduledTasks().size());
       }
     }
   }

@@ -76,6 +76,11 @@ class OutgoingTest {
       return RestClient.builder();
     }
 
+    @Bean
+    RestClientProxyExchange gateway() {
+      return new RestClientProxyExchange(RestClient.create());
+    }
+
     /** On HttpURLConnection, which ignores interrupts. */
     @Bean
     @LoadBalanced
@@ -89,6 +94,9 @@ class OutgoingTest {
       return WebClient.builder();
     }
   }
+
+  /** Like the bean that sends the requests of Spring Cloud Gateway on Spring MVC. */
+  record RestClientProxyExchange(RestClient restClient) {}
 
   interface Shop {
     @RequestLine("GET")
@@ -311,6 +319,15 @@ class OutgoingTest {
       assertEquals(302, notSuccessful.status());
     }
     assertEquals(2, requests.get());
+  }
+
+  @Test
+  void theGatewaysLibraryRepeatsNoRequest() throws Exception {
+    int port = listen(request -> respond(request, 503, "" + requests.incrementAndGet()));
+    RestClient http = application.getBean(RestClientProxyExchange.class).restClient();
+    var request = http.post().uri("http://127.0.0.1:" + port).retrieve();
+    assertThrows(RuntimeException.class, request::toBodilessEntity);
+    assertEquals(1, requests.get());
   }
 
   /** As Spring Cloud Gateway uses the balancer. */
