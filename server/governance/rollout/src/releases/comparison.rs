@@ -162,8 +162,12 @@ impl Comparison<'_> {
         let share = (others.len() as f64 / self.canary.len() as f64).min(1.0);
         let is_broken = canary.is_mostly_bad() && !stable.is_mostly_bad();
         let mut note = |state, why: String| checks.note(check, state, why + ": " + &counts);
-        if has_failed && (is_broken || (canary.calls >= min_calls && self.is_attributable(canary)))
-        {
+        // Circuit breakers leave a failing instance few calls, so a sibling's number counts too.
+        let has_enough = canary
+            .calls
+            .max(others_now.calls / others.len().max(1) as u64)
+            >= min_calls;
+        if has_failed && (is_broken || (has_enough && self.is_attributable(canary))) {
             note(State::Failed, format!("too many {kind} {name}"));
         } else if outages.lasts || now.ratio() >= failing_rate {
             note(State::Pending, format!("{name} are failing"));

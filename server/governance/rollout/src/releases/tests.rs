@@ -714,3 +714,17 @@ fn instances_that_fall_silent_beside_their_siblings_are_rolled_back() {
     served(|id, at| (8 * u64::from(id > 0 && at >= START), 0, 0)).expect("paused");
     served(|_, at| (50 * u64::from(at < START + 60_000), 0, 0)).expect("running: passed");
 }
+
+#[test]
+fn a_failing_instance_that_breakers_keep_calls_from_is_rolled_back() {
+    let calls = |id, at: u64| match at.checked_sub(START) {
+        Some(20_000) if id == 0 => (15, 11, 0),
+        Some(_) if id == 0 => (0, 0, 0),
+        _ => (100, 0, 0),
+    };
+    let mut fleet = Fleet {
+        calls,
+        ..Fleet::new(4, |_| {})
+    };
+    fleet.expect("rolled_back: too many failed");
+}
