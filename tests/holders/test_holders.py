@@ -47,6 +47,22 @@ def test_the_seeds_still_draw_these_scenarios():
         assert (job.story, job.loop, job.languages[0]) == drawn
 
 
+def test_the_kept_seeds_of_make_verify_still_draw_these_scenarios():
+    once = check.draw(1078)
+    assert (once.recipe, once.long_turn, once.outage.kind, once.outage.seconds) == ("once", 37, "quorum-lost", 12)
+    group = check.draw(76, "P")
+    assert (group.story, group.outage.kind, group.outage.seconds) == ("churn", "quorum-lost", 3)
+    for number, drawn in {
+        43: ("block", "queue", "asyncio"),
+        1011: ("block", "partitions", "asyncio"),
+        1077: ("block", "schedule", "asyncio"),
+        2092: ("block", "election", "python"),
+        2095: ("switch", "election", "python"),
+    }.items():
+        job = check.draw(number, "J")
+        assert (job.story, job.loop, job.languages[0]) == drawn
+
+
 def test_programs_work_one_at_a_time(tmp_path):
     # The judge limits pauses to 5 s. With all eight clusters at once on two cores, one write can take 4 s.
     options = "--directory", tmp_path, "--jobs", 3

@@ -35,6 +35,21 @@ def test_the_seeds_of_make_verify_draw_a_second_restore_and_a_returning_primary(
     assert {"do": "promote", "returns": True} in steps
 
 
+@pytest.mark.parametrize(
+    ("seed", "parts", "events"),
+    [
+        (95, ["region"], "cut_link block_port pass_a_year cut_link"),
+        (6016, ["volumes"], "fail_member restore_snapshot long_cut fail_member full_volume"),
+        (8002, ["region"], "copy_for_staging late_volume fail_member stall_log fail_member"),
+        (8043, ["region", "standby", "small_quota"], "pass_a_year fail_member promote unequal_quota"),
+    ],
+)
+def test_the_kept_seeds_still_draw_these_plans(seed, parts, events):
+    drawn = plan.draw(seed, True)
+    assert [name for name, value in drawn["topology"].items() if value is True] == parts
+    assert [step["do"] for step in drawn["steps"] if step["do"] in events.split()] == events.split()
+
+
 def test_a_plan_shrinks_to_what_makes_it_fail():
     def fails(candidate):
         return candidate["topology"]["secure"] and {"do": "rotate_ca"} in candidate["steps"]

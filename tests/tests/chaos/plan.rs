@@ -176,3 +176,17 @@ fn the_usual_plan_has_every_kind_of_fault() {
     let accidents = usual.iter().filter_map(|step| step.accident);
     assert!(accidents.count() >= 3, "{usual:#?}");
 }
+
+/// `make verify` keeps this seed, which has failed.
+#[test]
+fn the_kept_seed_still_draws_its_plan() {
+    let plan = draw(30_331, 3, Duration::from_secs(60));
+    assert_eq!(plan.len(), 17);
+    let slow = Fault::DiskSlow {
+        member: 0,
+        millis: 849,
+    };
+    assert_eq!(plan[0].faults, [slow, Fault::DiskFull(1)]);
+    assert_eq!(plan[0].accident, Some((Accident::RollBack, 1)));
+    assert_eq!(plan[16].faults[1], Fault::Pause(2));
+}

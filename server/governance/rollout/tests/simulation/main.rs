@@ -123,6 +123,11 @@ fn rollouts_reach_the_right_verdict() {
 
 #[test]
 fn an_ejection_in_an_outage_of_both_sides_does_not_roll_back() {
-    let rollout = fleet::run(&Scenario::new(300_805).with_ordinary_life());
+    let scenario = Scenario::new(300_805).with_ordinary_life();
+    assert_eq!(
+        (scenario.truth, &scenario.outages[..]),
+        (Truth::Good, &[(300..412, 0.6)][..])
+    );
+    let rollout = fleet::run(&scenario);
     assert_ne!(rollout.state(), RolledBack, "{}", rollout.reason);
 }

@@ -1,6 +1,7 @@
 //! Releases of a document. The members' records of their listeners, the census, the traffic statistics, the choice of
 //! listeners and the judge are real; the programs, their callers and their faults are made up.
 
+mod kept;
 mod life;
 mod scenario;
 mod world;
@@ -72,49 +73,4 @@ fn releases_reach_the_right_verdict() {
     // A judge that pauses at any trouble would pass the above.
     let bad = Vec::from_iter(results.iter().filter(|one| one.1 != Truth::Good));
     assert!(is_single || bad.iter().filter(|one| one.2 == RolledBack).count() * 4 >= bad.len() * 3);
-}
-
-/// Autoscaling has kept this program's processes short-lived, and the version ends them sooner still, in good order.
-#[test]
-fn short_lives_before_a_release_do_not_excuse_shorter_ones() {
-    assert_ne!(world::run(&Scenario::new(16_469)).0.state(), Succeeded);
-}
-
-/// The only instance is still starting when the release begins, and the version keeps it from coming up.
-#[test]
-fn an_instance_that_never_comes_up_is_no_witness() {
-    assert_ne!(world::run(&Scenario::new(20_211)).0.state(), Succeeded);
-}
-
-/// The release begins in an outage that has taken the instances down, and the version then ends their processes.
-#[test]
-fn the_end_of_a_listener_that_was_down_before_bounds_the_step() {
-    assert!(!world::run(&Scenario::new(42_029)).1);
-}
-
-/// Healthy fleets in which trouble meets the release.
-#[test]
-fn trouble_that_is_not_the_versions_does_not_roll_it_back() {
-    for (seed, trouble) in [
-        (209_878, "an outage hits the other programs too"),
-        (208_222, "the other programs' instances go down too"),
-        (201_210, "an outage begins just before the release"),
-        (201_768, "instances recover, and a deployment ends them"),
-        (400_098, "a slowdown hits siblings that have no past"),
-        (2_152, "an autoscaler stops a crashed process's successor"),
-        (400_892, "a host without a past has always failed more"),
-    ] {
-        let (rollout, _) = world::run(&Scenario::new(seed).with_ordinary_life());
-        assert_ne!(rollout.state(), RolledBack, "{trouble}: {}", rollout.reason);
-    }
-}
-
-/// The chosen host has had trouble before the release, which must not excuse the version.
-#[test]
-fn a_past_with_trouble_hides_no_bad_version() {
-    for (seed, truth) in [(808_424, Truth::Faulty), (805_164, Truth::Slow)] {
-        let scenario = Scenario::new(seed).with_ordinary_life();
-        assert_eq!(scenario.truth, truth);
-        assert_ne!(world::run(&scenario).0.state(), Succeeded, "{seed}");
-    }
 }
