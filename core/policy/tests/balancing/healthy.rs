@@ -69,7 +69,11 @@ fn batch_time(calls: &[Call]) -> f64 {
 
 /// Returns the ratio of `time` in one of two places, and the worst shortfall of an instance in a quarter of the calls. An instance that is
 /// slower by some factor may get fewer calls by that factor.
-fn compare(scenario: &Scenario, mut requests: Vec<Request>, time: fn(&[Call]) -> f64) -> [f64; 3] {
+fn compare(
+    scenario: &Scenario,
+    mut requests: Vec<Request>,
+    time: fn(&[Call]) -> f64,
+) -> [Option<f64>; 3] {
     requests.sort_by(|a, b| a.start.total_cmp(&b.start));
     let [own, theirs] =
         [Chooser::Real, Chooser::RoundRobin].map(|chooser| replay(scenario, chooser, &requests));
@@ -96,17 +100,21 @@ fn compare(scenario: &Scenario, mut requests: Vec<Request>, time: fn(&[Call]) ->
         scenario.capacity,
         requests.iter().any(|request| request.batch.is_some()),
     ) {
-        (1, Capacity::Queueing { workers: 1 }, false) => [f64::NAN, ratio, shortfall],
-        _ => [ratio, f64::NAN, shortfall],
+        (1, Capacity::Queueing { workers: 1 }, false) => [None, Some(ratio), Some(shortfall)],
+        _ => [Some(ratio), None, Some(shortfall)],
     }
 }
 
-fn judge_beside_round_robin(work: &str, measure: impl Fn(u64) -> [f64; 3]) {
+fn judge_beside_round_robin(work: &str, measure: impl Fn(u64) -> [Option<f64>; 3]) {
     judge_with_exception(work, ("a lone process's time", MAX_LONE_RATIO), measure);
 }
 
 /// `exception` is the name and the limit of the second figure.
-fn judge_with_exception(work: &str, exception: (&str, f64), measure: impl Fn(u64) -> [f64; 3]) {
+fn judge_with_exception(
+    work: &str,
+    exception: (&str, f64),
+    measure: impl Fn(u64) -> [Option<f64>; 3],
+) {
     let names = ["time", exception.0, "shortfall"]
         .map(|figure| format!("{work}: {figure} over round robin's"));
     judge(
@@ -181,7 +189,7 @@ fn a_slow_route_is_no_slow_instance() {
             match scenario.capacity {
                 Capacity::Queueing {
                     workers: ..=FEW_WORKERS,
-                } => [f64::NAN, time.max(lone), shortfall],
+                } => [None, time.or(lone), shortfall],
                 _ => [time, lone, shortfall],
             }
         },

@@ -12,17 +12,20 @@ use self::scenario::{Capacity, Scenario, State, Work, spread};
 use self::world::{Call, Chooser, run};
 
 /// Prints the mean and the worst of each figure, and asserts its limit.
-/// A figure is NaN where it does not apply.
-fn judge<const N: usize>(limits: [(&str, f64); N], measure: impl Fn(u64) -> [f64; N]) {
+/// A figure is `None` where it does not apply. NaN, as from 0/0, misses every limit.
+fn judge<const N: usize, Figure: Into<Option<f64>>>(
+    limits: [(&str, f64); N],
+    measure: impl Fn(u64) -> [Figure; N],
+) {
     judge_with(&[], limits, measure);
 }
 
 /// Checks the limits like `judge`. Without `BALANCING_SEEDS`, it also runs the `hard` seeds, whose faults few seeds
 /// find.
-fn judge_with<const N: usize>(
+fn judge_with<const N: usize, Figure: Into<Option<f64>>>(
     hard: &[u64],
     limits: [(&str, f64); N],
-    measure: impl Fn(u64) -> [f64; N],
+    measure: impl Fn(u64) -> [Figure; N],
 ) {
     let (seeds, hard) = match std::env::var("BALANCING_SEEDS") {
         Ok(seeds) => (seeds, &[][..]),
@@ -33,17 +36,22 @@ fn judge_with<const N: usize>(
         .and_then(|(start, end)| Some(start.parse().ok()?..end.parse().ok()?));
     let range = range.expect("BALANCING_SEEDS is a range such as 0..200");
     let seeds = range.chain(hard.iter().copied());
-    let results = Vec::from_iter(seeds.map(|seed| (seed, measure(seed))));
+    let results = Vec::from_iter(seeds.map(|seed| (seed, measure(seed).map(Into::into))));
     let mut missed = Vec::new();
     for (index, (name, limit)) in limits.into_iter().enumerate() {
-        let mut figures = Vec::from_iter(results.iter().map(|(seed, all)| (all[index], *seed)));
-        figures.retain(|figure| !figure.0.is_nan());
+        let figures = results
+            .iter()
+            .filter_map(|(seed, all)| Some((all[index]?, *seed)));
+        let figures: Vec<(f64, u64)> = figures.collect();
         let Some((worst, seed)) = figures.iter().max_by(|a, b| a.0.total_cmp(&b.0)) else {
             continue;
         };
         let (count, over) = (
             figures.len(),
-            figures.iter().filter(|figure| figure.0 > limit).count(),
+            figures
+                .iter()
+                .filter(|figure| figure.0.is_nan() || figure.0 > limit)
+                .count(),
         );
         let mean = figures.iter().map(|figure| figure.0).sum::<f64>() / count as f64;
         println!(
@@ -52,6 +60,14 @@ fn judge_with<const N: usize>(
         missed.extend((over > 0).then_some(name));
     }
     assert!(missed.is_empty(), "{missed:?}");
+}
+
+#[test]
+#[should_panic = "[\"no calls\"]"]
+fn a_figure_that_is_not_a_number_fails() {
+    judge([("no calls", ANY), ("does not apply", 0.0)], |_| {
+        [Some(percent(&[], |_| true)), None]
+    });
 }
 
 /// The limit of a figure that is only reported.
@@ -97,7 +113,7 @@ fn calls_find_the_healthy_instance() {
 }
 
 /// The first instance's percentage of the calls that a process starts after it has waited out five calls there.
-fn share_after_five(scenario: &Scenario, calls: &[Call]) -> f64 {
+fn share_after_five(scenario: &Scenario, calls: &[Call]) -> Option<f64> {
     let mut ends = HashMap::<usize, Vec<f64>>::new();
     let (mut later, mut sent) = (0_u32, 0_u32);
     for call in between(calls, scenario.fault.clone()) {
@@ -113,11 +129,7 @@ fn share_after_five(scenario: &Scenario, calls: &[Call]) -> f64 {
             (later, sent) = (later + 1, sent + u32::from(is_sent));
         }
     }
-    if later < 500 {
-        f64::NAN
-    } else {
-        100.0 * f64::from(sent) / f64::from(later)
-    }
+    (later >= 500).then(|| 100.0 * f64::from(sent) / f64::from(later))
 }
 
 #[test]
@@ -148,16 +160,12 @@ fn hung_and_slow_instances_lose_their_share_and_regain_it() {
             - percent(between(&calls, recovered..scenario.end), |call| {
                 was_sick(&call.tried[0])
             });
-        let (busy, quiet) = if wait > 30.0 {
-            (f64::NAN, missing)
-        } else {
-            (missing, f64::NAN)
-        };
+        let is_quiet = wait > 30.0;
         [
             share_after_five(&scenario, &calls),
-            failed(&scenario, &calls),
-            busy,
-            quiet,
+            Some(failed(&scenario, &calls)),
+            (!is_quiet).then_some(missing),
+            is_quiet.then_some(missing),
         ]
     });
 }
@@ -230,13 +238,28 @@ fn survivors_that_queue_come_through_an_outage() {
         ("failed in the 30 s after all were out, %", 5.0),
         ("failed later than that, %", 0.1),
     ];
-    judge_with(&[2004, 4060, 4078], limits, |seed| {
+    let draw = |seed| {
         let mut scenario = Scenario::new(seed, 5);
         let instances = 5 * spread(&mut scenario.rng, 1.0, 10.0) as usize;
-        let state = scenario
-            .rng
-            .choice([State::Dead, State::Hung, State::Failing(1.0)])
-            .unwrap();
+        let states = [State::Dead, State::Hung, State::Failing(1.0)];
+        let state = scenario.rng.choice(states).unwrap();
+        (scenario, instances, state)
+    };
+    // What each seed draws: the processes, whether they cancel calls, the instances, and their fault.
+    let hard = [
+        (2004, (1, false, 5, State::Hung)),
+        (4060, (1, true, 10, State::Hung)),
+        (4078, (1, false, 10, State::Dead)),
+    ];
+    for (seed, expected) in hard {
+        let (scenario, instances, state) = draw(seed);
+        assert_eq!(
+            (scenario.processes, scenario.cancels, instances, state),
+            expected
+        );
+    }
+    judge_with(&hard.map(|(seed, _)| seed), limits, |seed| {
+        let (mut scenario, instances, state) = draw(seed);
         scenario = scenario.with_load(
             instances,
             Capacity::Queueing { workers: 1 },
