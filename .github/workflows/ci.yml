@@ -39,6 +39,8 @@ jobs:
           rustup component add clippy rustfmt
           git config --global --add safe.directory '*'
       - run: .ci/run
+      - run: make verify PARTS='suite-libuv suite-libcurl'
+        env: { CLIPPY: clippy-driver, CARGO_INCREMENTAL: 0, CARGO_PROFILE_DEV_DEBUG: false }
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:

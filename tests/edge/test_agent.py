@@ -84,7 +84,7 @@ class Host:
 def hosts(module_servers):
     """Two members, and the edge nodes `a` and `b`, which have the same default name."""
     if run("unshare", "-Urn", "true", check=False).returncode:
-        pytest.skip("it needs unprivileged user namespaces")
+        pytest.skip("Missing: unprivileged user namespaces")
     member = Host(module_servers, 1)
     other, a, b = (Host(module_servers, number, member) for number in (2, 7, 8))
     consul = "--listen-consul", "0.0.0.0:8500", "--insecure"

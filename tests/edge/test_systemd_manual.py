@@ -9,7 +9,7 @@ from servers import QUORATE, ROOT, Program, Servers, run
 from test_agent import Host
 
 pytestmark = pytest.mark.skipif(
-    run("unshare", "-Urn", "true", check=False).returncode != 0, reason="it needs unprivileged user namespaces"
+    run("unshare", "-Urn", "true", check=False).returncode != 0, reason="Missing: unprivileged user namespaces"
 )
 
 

@@ -87,7 +87,7 @@ def running_nacos(servers):
     """A new namespace of the Nacos at QUORATE_TEST_NACOS, and a bridge's flags for QUORATE_TEST_NACOS_LOGIN."""
     address, login = os.environ.get("QUORATE_TEST_NACOS"), os.environ.get("QUORATE_TEST_NACOS_LOGIN")
     if not address:
-        pytest.skip("set QUORATE_TEST_NACOS=HOST:PORT, and for Nacos 3 QUORATE_TEST_NACOS_LOGIN=USER:PASSWORD")
+        pytest.skip("Missing: QUORATE_TEST_NACOS=HOST:PORT, and for Nacos 3 QUORATE_TEST_NACOS_LOGIN=USER:PASSWORD")
     api, file = NacosNamespace(address, str(uuid.uuid4())), servers.directory / "login"
     if not login:
         return api, []

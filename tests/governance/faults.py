@@ -41,7 +41,7 @@ def with_tmpfs(directory, size):
     unshare = ["unshare", "--user", "--map-root-user", "--mount"]
     script = [*unshare, "sh", "-c", f'mount -t tmpfs -o size={size} none {directory} && exec "$@"', "sh"]
     if run(*script, "true", check=False).returncode:
-        pytest.skip("it needs unprivileged user namespaces")
+        pytest.skip("Missing: unprivileged user namespaces")
     return [*script, QUORATE]
 
 

@@ -44,7 +44,7 @@ print("deregistered", flush=True)
 def test_an_instance_follows_its_hosts_address(servers):
     unshare = ["unshare", "--user", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child"]
     if run(*unshare, "true", check=False).returncode:
-        pytest.skip("it needs unprivileged user namespaces")
+        pytest.skip("Missing: unprivileged user namespaces")
     program = servers.spawn("moving", *unshare, sys.executable, "-c", MOVING_HOST, QUORATE)
     assert program.process.wait(TIMEOUT) == 0
     assert "moved 10.5.0.4:8080#7\nmoved name\n" in "".join(

@@ -27,7 +27,7 @@ def b64(data):
 
 def openssl(*arguments, stdin=b""):
     if not shutil.which("openssl"):
-        pytest.skip("needs openssl")
+        pytest.skip("Missing: openssl")
     return subprocess.run(["openssl", *arguments], input=stdin, capture_output=True, check=True).stdout
 
 

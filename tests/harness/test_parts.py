@@ -153,6 +153,13 @@ def test_a_part_that_skipped_its_tests_has_not_run(project):
     assert "No part has the name mixd" in project.make("verify", "PARTS=mixd").stderr
 
 
+def test_a_part_has_not_run_if_one_of_its_tests_lacks_a_tool(project):
+    project.write("test_it.py", f"import pytest\ndef test_skips(): pytest.skip('Missing: a tool')\n{PASSES}")
+    project.parts(mixed="$(PYTEST)")
+    assert project.verify() == {"mixed": "NOT RUN"}
+    assert "a tool" in project.last.stdout
+
+
 def test_the_slow_files_of_a_suite_run_once(project):
     for name in "quick", "slow":
         project.write(f"tests/suite/test_{name}.py", f"def test_it(): open('target/ran', 'a').write('{name} ')")
@@ -214,6 +221,10 @@ assert not (unmatched := [word for word in patterns if not results.matching(file
     environment = os.environ | {"PYTHONPATH": str(ROOT / "tests/runner")}
     lines = run(sys.executable, "-c", program, *names, cwd=ROOT, env=environment).stdout.splitlines()
     return dict(zip(names, (set(line.split()) for line in lines), strict=True))
+
+
+def test_go_depends_on_the_script_that_it_compares_its_copy_with(inputs):
+    assert "packages/python/quorate_server/supervise.sh" in inputs["test-go"]
 
 
 @pytest.mark.parametrize(

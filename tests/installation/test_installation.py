@@ -13,7 +13,7 @@ from tests.installation import check
 
 def test_a_secure_installation_survives_a_cut_and_a_restore(tmp_path):
     if not hosts.are_possible():
-        pytest.skip("needs unprivileged user namespaces")
+        pytest.skip("Missing: unprivileged user namespaces")
     at_edge = {"do": "register", "host": 1, "zone": "a", "port_only": True}
     steps = [
         at_edge | {"service": "shop", "port": 8001, "api": "sdk"},

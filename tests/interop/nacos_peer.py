@@ -12,5 +12,5 @@ def both(module_servers):
     """Each has the address `nacos`."""
     address = os.environ.get("QUORATE_TEST_NACOS")
     if not address:
-        pytest.skip("set QUORATE_TEST_NACOS=HOST:PORT to compare with a running Nacos")
+        pytest.skip("Missing: a running Nacos at QUORATE_TEST_NACOS=HOST:PORT")
     return cluster(module_servers, 1)[0], types.SimpleNamespace(nacos=address)

@@ -50,6 +50,8 @@ def verdict(code: int, log: str, path: Path) -> tuple[str, str]:
     if code:
         missing = None if total["failed"] else re.search(r"^Missing: (.*)", log, re.MULTILINE)
         return ("NOT RUN", missing[1]) if missing else ("FAILED", f"see {path}")
+    if missing := re.search(r"^SKIPPED \[\d+\] \S+ Missing: (.*)", log, re.MULTILINE):
+        return "NOT RUN", f"some of its tests need {missing[1]}"
     # One run of pytest without a passed test is enough.
     if (total and not total["passed"]) or any(run["skipped"] and not run["passed"] for run in runs):
         reason = re.search(r"^SKIPPED \[\d+\] \S+ (.*)", log, re.MULTILINE)

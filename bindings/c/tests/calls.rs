@@ -56,20 +56,20 @@ fn the_prescribed_retry_loop_tries_each_instance_once() {
 }
 
 #[test]
-#[ignore = "needs libcurl: make test-tools runs it if that is installed"]
+#[ignore = "needs libcurl: make verify-suite-libcurl"]
 fn libcurl_in_c99() {
     let strictest = *builds().last().expect("a build");
     passes_with_libcurl("gcc", "-std=c99", strictest);
 }
 
 #[test]
-#[ignore = "needs libcurl: make test-tools runs it if that is installed"]
+#[ignore = "needs libcurl: make verify-suite-libcurl"]
 fn libcurl_in_cpp17() {
     passes_with_libcurl("g++", "-std=c++17", Build::Plain);
 }
 
 #[test]
-#[ignore = "needs libcurl: make test-tools runs it if that is installed"]
+#[ignore = "needs libcurl: make verify-suite-libcurl"]
 fn libcurl_example() {
     let program = with_libcurl("gcc", "-std=c99", "examples/curl.c", Build::Plain);
     let server = Server::start().expect("a server starts");

@@ -400,7 +400,7 @@ fn example_poll() {
 }
 
 #[test]
-#[ignore = "needs libuv: make test-tools runs it if that is installed"]
+#[ignore = "needs libuv: make verify-suite-libuv"]
 fn example_libuv() {
     let flags =
         output_of("pkg-config", &["--cflags", "--libs", "libuv"]).expect("libuv is installed");
@@ -489,7 +489,7 @@ fn pkg_config() {
 
 /// The CMake package leads to both libraries, also in a project that searches only for static ones.
 #[test]
-#[ignore = "needs CMake: make test-tools runs it if that is installed"]
+#[ignore = "needs CMake: make test-tools"]
 fn cmake() {
     require("cmake");
     let directory = tempfile::tempdir().expect("a directory");

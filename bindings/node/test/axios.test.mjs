@@ -8,7 +8,7 @@ import { test } from 'node:test';
 import axios from 'axios';
 import { Client, callContext, NoEndpointsError, Pick } from 'quorate';
 import { createAdapter } from 'quorate/axios';
-import { apply, certificate, client, httpInstance, listen, needsOpenssl, register } from './governance.mjs';
+import { apply, certificate, client, httpInstance, listen, register } from './governance.mjs';
 import { name } from './server.mjs';
 
 const create = (service, from = client) =>
@@ -80,28 +80,24 @@ test("the policy's timeout ends a streamed body, and leaves no listener on the s
   await assert.rejects(reading, { code: 'ECONNABORTED', message: /policy's timeout/ });
 });
 
-test(
-  'the Host header, the certificate and the added headers hold within the service, and not beyond',
-  needsOpenssl,
-  async () => {
-    const service = name();
-    const own = certificate(`DNS:${service}`);
-    await register(service, await listen(https.createServer(own, echo)));
-    const outside = `127.0.0.1:${await listen(createServer(echo))}`;
-    const config = { httpsAgent: new https.Agent({ ca: own.cert }), headers: { Baggage: 'own=1', Cookie: 'a=1' } };
-    const seen = async (to) => {
-      const { data } = await callContext({ lane: 'blue' }, () =>
-        create(service).get(`https://${service}/`, { ...config, params: { to } }),
-      );
-      return [data.host, data['quorate-caller'], data.baggage.split(',').sort().join(), data.cookie];
-    };
-    for (const to of [undefined, '/next', `https://${service}/next`]) {
-      assert.deepEqual(await seen(to), [service, 'default/web', 'lane=blue,own=1', 'a=1']);
-    }
-    assert.deepEqual(await seen(`http://${outside}/`), [outside, undefined, 'own=1', undefined]);
-    assert.deepEqual(await seen(`http://${outside}/?to=https://${service}/`), [service, undefined, 'own=1', undefined]);
-  },
-);
+test('the Host header, the certificate and the added headers hold within the service, and not beyond', async () => {
+  const service = name();
+  const own = certificate(`DNS:${service}`);
+  await register(service, await listen(https.createServer(own, echo)));
+  const outside = `127.0.0.1:${await listen(createServer(echo))}`;
+  const config = { httpsAgent: new https.Agent({ ca: own.cert }), headers: { Baggage: 'own=1', Cookie: 'a=1' } };
+  const seen = async (to) => {
+    const { data } = await callContext({ lane: 'blue' }, () =>
+      create(service).get(`https://${service}/`, { ...config, params: { to } }),
+    );
+    return [data.host, data['quorate-caller'], data.baggage.split(',').sort().join(), data.cookie];
+  };
+  for (const to of [undefined, '/next', `https://${service}/next`]) {
+    assert.deepEqual(await seen(to), [service, 'default/web', 'lane=blue,own=1', 'a=1']);
+  }
+  assert.deepEqual(await seen(`http://${outside}/`), [outside, undefined, 'own=1', undefined]);
+  assert.deepEqual(await seen(`http://${outside}/?to=https://${service}/`), [service, undefined, 'own=1', undefined]);
+});
 
 test('a proxy gets the address, unless NO_PROXY lists that or the service', async (t) => {
   const service = name();

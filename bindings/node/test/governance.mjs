@@ -1,6 +1,6 @@
 // What the tests of traffic policies share: a server, policies, providers and ways to call them.
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -164,9 +164,6 @@ export function unary(shop, rpc = 'get', headers = {}, options = {}) {
     shop[rpc]('request', metadata, options, (error, reply) => (error ? reject(error) : resolve(reply)));
   });
 }
-
-/** The options of a test that calls `certificate`. */
-export const needsOpenssl = { skip: spawnSync('openssl', ['version']).status !== 0 && 'needs openssl' };
 
 /** A self-signed certificate, which is its own CA. */
 export function certificate(names) {

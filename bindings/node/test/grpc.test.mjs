@@ -6,7 +6,7 @@ import * as grpc from '@grpc/grpc-js';
 import { callContext, currentLane, Pick } from 'quorate';
 import { serverInterceptor } from 'quorate/grpc';
 import { Attempts } from '../dist/adapters/attempts.js';
-import { apply, certificate, client, grpcInstance, needsOpenssl, stub, unary, versions } from './governance.mjs';
+import { apply, certificate, client, grpcInstance, stub, unary, versions } from './governance.mjs';
 import { name, until } from './server.mjs';
 
 const { CANCELLED, DEADLINE_EXCEEDED, INTERNAL, PERMISSION_DENIED, RESOURCE_EXHAUSTED, UNAVAILABLE } = grpc.status;
@@ -206,7 +206,7 @@ test('a status that passes a refusal on is marked', async () => {
   assert.deepEqual(await marks('report', PERMISSION_DENIED), []);
 });
 
-test('under mutual TLS, the certificate names the caller', needsOpenssl, async () => {
+test('under mutual TLS, the certificate names the caller', async () => {
   const service = name();
   const own = certificate(`DNS:${service}`);
   const [web, crawler] = ['web', 'crawler'].map((one) => certificate(`URI:spiffe://quorate/ns/default/service/${one}`));

@@ -15,17 +15,7 @@ import { middleware as fastifyMiddleware } from 'quorate/fastify';
 import { middleware } from 'quorate/http';
 import { interceptor } from 'quorate/undici';
 import { Agent, request } from 'undici';
-import {
-  adapters,
-  apply,
-  certificate,
-  client,
-  httpInstance,
-  listen,
-  needsOpenssl,
-  open,
-  register,
-} from './governance.mjs';
+import { adapters, apply, certificate, client, httpInstance, listen, open, register } from './governance.mjs';
 import { name, until } from './server.mjs';
 
 /** For each framework, a server whose handler reads the body and then responds with what `handle` returns. */
@@ -183,7 +173,7 @@ test('node:http2: a cancelled stream is released while its connection stays', as
   await until(() => free(service));
 });
 
-test('under mutual TLS, only a verified certificate names the caller', needsOpenssl, async () => {
+test('under mutual TLS, only a verified certificate names the caller', async () => {
   const service = name();
   const own = certificate('IP:127.0.0.1');
   const names = ['web', 'crawler', 'web'].map((one) => `URI:spiffe://quorate/ns/default/service/${one}`);
@@ -217,7 +207,7 @@ test('under mutual TLS, only a verified certificate names the caller', needsOpen
   assert.equal(await status(await start({}), {}), 403);
 });
 
-test('the application does not see a caller header that is not trusted', needsOpenssl, async () => {
+test('the application does not see a caller header that is not trusted', async () => {
   const own = certificate('IP:127.0.0.1');
   const web = certificate('URI:spiffe://quorate/ns/default/service/web');
   const seen = async (tls, options) => {
@@ -236,28 +226,24 @@ test('the application does not see a caller header that is not trusted', needsOp
   assert.equal(await seen({}, { trustCallerHeader: false }), 'undefined');
 });
 
-test(
-  'undici verifies the name from the request, from the option, or else the service name',
-  needsOpenssl,
-  async (t) => {
-    const service = name();
-    const own = certificate(`DNS:${service},DNS:${service}.internal,DNS:other`);
-    await register(
-      service,
-      await listen(createHttpsServer(own, ({ socket }, response) => response.end(socket.servername))),
-    );
-    const asked = async (options, init) => {
-      const dispatcher = new Agent({ connect: { ca: own.cert } }).compose(interceptor(client, options));
-      t.after(() => dispatcher.destroy());
-      return (await request(`https://${service}/`, { ...init, dispatcher })).body.text();
-    };
-    const internal = { servername: (host) => `${host}.internal` };
-    assert.equal(await asked(), service);
-    assert.equal(await asked(internal), `${service}.internal`);
-    assert.equal(await asked(internal, { servername: 'other' }), 'other');
-    await assert.rejects(asked({}, { servername: 'wrong' }), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
-  },
-);
+test('undici verifies the name from the request, from the option, or else the service name', async (t) => {
+  const service = name();
+  const own = certificate(`DNS:${service},DNS:${service}.internal,DNS:other`);
+  await register(
+    service,
+    await listen(createHttpsServer(own, ({ socket }, response) => response.end(socket.servername))),
+  );
+  const asked = async (options, init) => {
+    const dispatcher = new Agent({ connect: { ca: own.cert } }).compose(interceptor(client, options));
+    t.after(() => dispatcher.destroy());
+    return (await request(`https://${service}/`, { ...init, dispatcher })).body.text();
+  };
+  const internal = { servername: (host) => `${host}.internal` };
+  assert.equal(await asked(), service);
+  assert.equal(await asked(internal), `${service}.internal`);
+  assert.equal(await asked(internal, { servername: 'other' }), 'other');
+  await assert.rejects(asked({}, { servername: 'wrong' }), { code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
+});
 
 test('a closed client gives 503', async () => {
   const closed = open();

@@ -334,7 +334,7 @@ def test_an_answer_that_breaks_off_counts_against_the_instance(
         assert broken.pick(name).why == "panic"
 
 
-@pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl makes the certificate")
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="Missing: openssl")
 def test_a_certificate_is_the_services(
     client: Client, server: Server, name: str, tmp_path: Path
 ) -> None:
