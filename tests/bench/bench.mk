@@ -120,7 +120,7 @@ bench-page: $(if $(PAGE),,page-install) $(PAGE_DIR)/charts/installed $(EMBEDDING
 	$(call need,redis-server --version,install Redis)
 	QUORATE_BINARY=$(PAGE_DIR)/packages/bin/quorate QUORATE_NODE_PACKAGE=$(PAGE_DIR)/packages/node_modules/quorate \
 		QUORATE_ETCD_DIR=$(abspath $(ETCD_DIR)) NODE_PATH=$(CURDIR)/$(NODE)/node_modules:$(EMBEDDING_PEERS)/node_modules:$(BULLMQ)/node_modules \
-		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
+		PYTHONPATH=$(PAGE_DIR)/packages:$(CURDIR)/tests/harness:$(CURDIR)/tests/installation:$(EMBEDDING_PEERS)/python:$(PAGE_DIR)/charts \
 		TMPDIR=$${TMPDIR:-$(CURDIR)/target} $(DIRECT) $(VENV_PYTHON) tests/bench/page/run.py $(PAGE)
 
 page-install: page-packages

@@ -89,7 +89,7 @@ class Cluster(Servers):
     def silent(self, member, how):
         """Yields the time at which the member went silent."""
         time.sleep(random.random())
-        if how == "cut":
+        if how == "cut off":
             self.network.cut(member.client.split(":")[0], [*MEMBERS, EDGE, hosts.OPERATOR])
         else:
             member.pause()
@@ -119,7 +119,8 @@ def writes(network, rounds):
         return time.monotonic() - began
 
     table("seconds until a write succeeds: median (most)", "Quorate", "etcd")
-    for how, loop in ("freeze", open_loop), ("cut", open_loop), ("freeze", closed_loop):
+    pace = {open_loop: "a put starts every 20 ms", closed_loop: "each put waits for the one before"}
+    for how, loop in ("frozen", open_loop), ("cut off", open_loop), ("frozen", closed_loop):
         cells = []
         for kind in "serve", "etcd":
             with Cluster(network, kind) as cluster:
@@ -129,7 +130,7 @@ def writes(network, rounds):
                     with cluster.silent(leader, how) as began:
                         times.append(loop(follower, began))
                 cells.append(spread(times))
-        row(f"{how} the leader, {loop.__name__.replace('_', ' ')}", *cells)
+        row(f"the leader is {how}, and {pace[loop]}", *cells)
 
 
 def trial(cluster, endpoints, victim, how):
@@ -171,10 +172,10 @@ def trial(cluster, endpoints, victim, how):
 def programs(network, rounds):
     table("seconds for the slowest program: median (most)", "a read", "a free lock", "a new instance")
     with Cluster(network) as cluster:
-        for how in "freeze", "cut":
+        for how in "frozen", "cut off":
             for index, role in enumerate(["the leader", "a follower"]):
                 trials = [trial(cluster, cluster.endpoints, cluster.by_role()[index], how) for _ in range(rounds)]
-                row(f"{how} {role}", *map(spread, zip(*trials, strict=True)))
+                row(f"{role} is {how}", *map(spread, zip(*trials, strict=True)))
         address = cluster.address()
         flags = "edge", "--join", cluster.endpoints, "--listen-client", address
         edge = cluster.spawn("edge", *network.launcher(EDGE), QUORATE, *flags, env={"QUORATE_INSECURE": "true"})
@@ -184,8 +185,8 @@ def programs(network, rounds):
             return urls and next(one for one in cluster.members if one.client in urls[-1])
 
         until("the edge node has joined", upstream)
-        trials = [trial(cluster, address, upstream(), "freeze") for _ in range(rounds)]
-        row("freeze the upstream of the programs' edge node", *map(spread, zip(*trials, strict=True)))
+        trials = [trial(cluster, address, upstream(), "frozen") for _ in range(rounds)]
+        row("their edge node's upstream is frozen", *map(spread, zip(*trials, strict=True)))
 
 
 def disturbances(cluster, seconds):

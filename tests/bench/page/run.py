@@ -24,6 +24,7 @@ OUTPUT = ROOT / "target/bench-page"
 SETUP = OUTPUT / "setup.json"
 LOAD = [ETCD_DIR / "go-load", "-quorate", QUORATE, "-etcd", ETCD]
 EMBEDDING = [sys.executable, BENCH / "embedding/run.py"]
+FAILOVER = [sys.executable, BENCH / "failover.py", "--rounds", "5", "--only"]
 STEPS = {
     "faults": [sys.executable, BENCH / "calls/run.py"],
     "hedging": [sys.executable, BENCH / "calls/hedging.py"],
@@ -34,6 +35,8 @@ STEPS = {
     "handover": [*EMBEDDING, "handover.py"],
     "queues": [sys.executable, BENCH / "queues/run.py", "--only", "bullmq"],
     "partitions": [sys.executable, BENCH / "partitions/run.py", "--only", "handover", "kill", "join", "--rounds", "1"],
+    "silent-writes": [*FAILOVER, "writes"],
+    "silent-programs": [*FAILOVER, "programs"],
     "load": [*LOAD, "-only", "alone,three,handover", "-turns", "5"],
     "aged": [*LOAD, "-only", "aged", "-rows", "space,compaction,list,restart,member,failover,silence", "-turns", "1"],
 }

@@ -62,7 +62,13 @@ HEADLINE = [
     ("server CPU for each of those puts (sum of the members)", "put, three members: CPU, µs", " µs"),
     (
         "queue items per second (one member, one worker, 64 at a time)",
-        "one worker with 64 lanes",
+        "one worker, 64 at a time",
+        "",
+        "BullMQ on Redis",
+    ),
+    (
+        "the same with 8 competing workers, 8 at a time each",
+        "8 competing workers, 8 at a time each",
         "",
         "BullMQ on Redis",
     ),
@@ -207,6 +213,16 @@ def aged(results):
     return table(["measure", "Quorate", "etcd", "ratio"], body)
 
 
+def silent_writes(results):
+    header = ["until a put at a follower's JSON gateway succeeds", "Quorate", f"etcd {results.setup['etcd']}"]
+    return table(header, rows(results.outputs["silent-writes"]))
+
+
+def silent_programs(results):
+    header = ["until the slowest of 12 Python clients", "reads", "gets a free lock", "sees a new instance"]
+    return table(header, rows(results.outputs["silent-programs"]))
+
+
 def headline_row(results, label, name, unit, peer=None):
     _, ours, theirs, ratio = beside(results, label, name, unit)
     return [label, ours, f"{peer}: {theirs}" if peer else theirs, ratio]
@@ -224,5 +240,19 @@ def losses(results):
 
 REGIONS = {
     region.__name__: region
-    for region in (setup, faults, hedging, cost, changes, handover, queues, partitions, load, aged, headline)
+    for region in (
+        setup,
+        faults,
+        hedging,
+        cost,
+        changes,
+        handover,
+        queues,
+        partitions,
+        load,
+        aged,
+        silent_writes,
+        silent_programs,
+        headline,
+    )
 }

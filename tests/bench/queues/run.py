@@ -17,10 +17,10 @@ VALUE = "x" * 100
 NODE_WORKER = Path(__file__).with_name("worker.mjs")
 #: The arguments of worker.mjs: the task, the items, the lanes and the processes.
 LOADS = {
-    "one worker with 1 lane": ("work", 3000, 1, 1),
-    "one worker with 16 lanes": ("work", 20_000, 16, 1),
-    "one worker with 64 lanes": ("work", 20_000, 64, 1),
-    "8 workers with 8 lanes": ("work", 20_000, 8, 8),
+    "one worker, 1 at a time": ("work", 3000, 1, 1),
+    "one worker, 16 at a time": ("work", 20_000, 16, 1),
+    "one worker, 64 at a time": ("work", 20_000, 64, 1),
+    "8 competing workers, 8 at a time each": ("work", 20_000, 8, 8),
     "puts, 64 at a time": ("puts", 20_000, 64),
     "puts, 1,000 in a call": ("bulk", 20_000),
 }
@@ -98,7 +98,7 @@ def interfaces(servers):
 
         for language, worker in ("Python", python_worker), ("C", c_worker):
             for lanes, items in (1, 3000), (64, 20_000):
-                row(f"{language}, lanes: {lanes}", lambda queue, w=worker, n=items, k=lanes: w(server, queue, n, k))
+                row(f"{language}, {lanes} at a time", lambda queue, w=worker, n=items, k=lanes: w(server, queue, n, k))
         row("Python, put", lambda queue: rate(3000, lambda: [queue.put(VALUE) for _ in range(3000)]))
         row("Python, put_all", lambda queue: rate(20_000, lambda: queue.put_all([VALUE] * 20_000)))
 
@@ -116,12 +116,12 @@ def interfaces(servers):
             return measured
 
         row("queue put --lines", put_lines)
-        row("queue run -- true, lanes: 16", run_commands)
+        row("queue run -- true, 16 at a time", run_commands)
 
 
 def backlogs(servers):
     [server] = start(servers)
-    table("other items in the queue", "items per second, C with 64 lanes")
+    table("other items in the queue", "items per second, C, 64 at a time")
     with quorate.Client(server.client) as client:
         for state, options in ("ready", {"priority": 1}), ("delayed", {"delay": 86_400}):
             queue = client.queue(state)
