@@ -1,4 +1,4 @@
-# The project's builds. tests/parts.ini has the checks. `make help` lists the main commands, and docs/internals/testing.md all.
+# The project's builds. tests/parts.ini has the checks. `make help` lists the main commands.
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -84,7 +84,7 @@ STEP := @printf '==> %s\n'
 
 help:
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 20
-	@echo 'docs/internals/testing.md lists the other targets.'
+	@echo "'make parts' lists the checks, and docs/internals/testing.md describes them."
 
 # With -j, npm downloads while cargo compiles.
 demo: ## Run discovery, a lock and an election in four languages, rebalance partitions, kill processes, and roll out canaries; KEEP=1 then keeps the console up with traffic
