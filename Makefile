@@ -60,6 +60,9 @@ unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 VENV_PYTHON := $(VENV)/bin/python
 NODE := bindings/node
+PYTHON_PACKAGE := bindings/python/python/quorate
+# Stands for all the generated modules of the blocking client.
+BLOCKING_CLIENT := $(PYTHON_PACKAGE)/_sync.py
 # $(call package_sources,DIRECTORY) are the files of an SDK's package: a change in one of them rebuilds it.
 package_sources = $(shell find core/{types,proto,balance,policy,timetable,partition,yaml,tls,client,bridge} $(1) -regex '.*/\(tests?\|node_modules\|dist\)' -prune \
 	-o -regex '.*\.\(rs\|proto\|pyi?\|m?[jt]s\|toml\|json\)' -print 2>/dev/null)
@@ -195,16 +198,19 @@ c: c-library ## Install the C SDK into target/debug/c
 performer: c
 	$(CC_QUORATE) tests/conformance/performers/c/*.c -o $(TARGET)/quorate-performer-c -lquorate -lpthread
 
+$(BLOCKING_CLIENT): bindings/python/generate_blocking.py $(wildcard $(PYTHON_PACKAGE)/_async*.py)
+	@$(PYTHON) $<
+
 ifeq ($(PROFILE),dev)
 # The SDKs are assembled from the workspace's build: pip and npm would each compile the dependencies again.
 server candidate c-library: workspace
 target/debug/lib_quorate.so target/debug/libquorate_node.so: workspace ;
 
-$(VENV)/quorate-installed-dev: target/debug/lib_quorate.so $(call package_sources,bindings/python) | $(VENV_PYTHON)
+$(VENV)/quorate-installed-dev: target/debug/lib_quorate.so $(BLOCKING_CLIENT) $(call package_sources,bindings/python) | $(VENV_PYTHON)
 	$(STEP) "Installing the Python SDK into $(VENV)"
 	@site=$$($(VENV_PYTHON) -c 'import sysconfig; print(sysconfig.get_path("platlib"))'); \
 		rm -rf $(VENV)/quorate-installed-* "$$site"/quorate "$$site"/quorate{,_sdk}-*.dist-info; \
-		cp -r bindings/python/python/quorate "$$site"; \
+		cp -r $(PYTHON_PACKAGE) "$$site"; \
 		cp $< "$$site"/quorate/_quorate.abi3.so
 	@touch $@
 
@@ -257,7 +263,8 @@ $(VENV)/test-tools: tests/requirements.txt tests/constraints.txt | $(VENV_PYTHON
 	@$(VENV_PYTHON) $(PIP_INSTALL) -r $<
 	@touch $@
 
-$(VENV)/created: tests/requirements-more.txt $(VENV)/test-tools
+# mypy reads the SDK in its source directory.
+$(VENV)/created: tests/requirements-more.txt $(VENV)/test-tools | $(BLOCKING_CLIENT)
 	$(STEP) "Installing the Python lint tools and the other suites' clients into $(VENV)"
 	@$(VENV_PYTHON) $(PIP_INSTALL) -r $<
 	@touch $@
@@ -305,4 +312,4 @@ include examples/shop.mk tests/released/released.mk tests/aliases.mk
 clean: ## Remove everything that was built or installed
 	cargo clean
 	rm -rf dist $(VENV) node_modules $(NODE)/dist $(NODE)/node_modules $(NODE)/native/*.node tests/foreign/node/node_modules \
-		console/dist console/generated console/node_modules $(JVM)/target $(JVM)/*/target
+		$(PYTHON_PACKAGE)/_sync*.py console/dist console/generated console/node_modules $(JVM)/target $(JVM)/*/target

@@ -51,7 +51,9 @@ def _wheel(build: Build, project: Path, package: Path, tag: str, binary: Path, b
         tags = "".join(f"Tag: {each}\n" for each in sorted({tag, tag.replace("manylinux_2_17", "manylinux2014")}))
         (info / "WHEEL").write_text(f"Wheel-Version: 1.0\nGenerator: quorate\nRoot-Is-Purelib: false\n{tags}")
         notices.write(info / "licenses", "quorate-python" if project == SDK else "quorate-server")
-        shutil.copytree(package, root / package.name, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
+        shutil.copytree(package, root / package.name, ignore=shutil.ignore_patterns("__pycache__", "*.so", "_sync*.py"))
+        if project == SDK:
+            _run(SDK, "generate_blocking", root / package.name)
         (root / binary_name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(binary, root / binary_name)
         for path in root.rglob("*"):

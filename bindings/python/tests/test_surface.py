@@ -3,6 +3,7 @@
 import dataclasses
 import inspect
 import pickle
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -69,6 +70,12 @@ def test_both_faces_have_the_same_members(sync: type, async_: type) -> None:
             elif parameter.annotation == "Callable[[AsyncLeadership], Awaitable[T]]":
                 there[key] = parameter.replace(annotation="Callable[[Leadership], T]")
         assert list(here.values()) == list(there.values()), f"{sync.__name__}.{name}"
+
+
+@pytest.mark.parametrize("sync, async_", FACES)
+def test_the_blocking_face_is_documented_without_asyncio(sync: type, async_: type) -> None:
+    for member in [sync, *public(sync).values()]:
+        assert not re.search("async|await|cancel_on_loss", member.__doc__ or "", re.IGNORECASE), member
 
 
 def test_whatever_waits_is_awaited() -> None:

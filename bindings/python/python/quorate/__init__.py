@@ -8,27 +8,16 @@ and streams stay the parent's, and raise ``ForkedClientError`` in the child.
 """
 
 from quorate._async import AsyncClient
-from quorate._async_handles import (
-    AsyncLeadership,
-    AsyncLease,
-    AsyncLock,
-    AsyncLockGuard,
-    AsyncLostSignal,
-    AsyncRegistration,
-    AsyncStream,
-    Entering,
-)
-from quorate._barrier import (
-    AsyncBarrier,
-    AsyncDoubleBarrier,
-    AsyncParticipant,
-    Barrier,
-    DoubleBarrier,
-    Participant,
-)
+from quorate._async_barrier import AsyncBarrier, AsyncDoubleBarrier, AsyncParticipant
+from quorate._async_election import AsyncElection
+from quorate._async_handles import AsyncLeadership, AsyncLease, AsyncLock, AsyncLockGuard, AsyncRegistration
+from quorate._async_held import AsyncLostSignal
+from quorate._async_once import AsyncOnce, AsyncRun
+from quorate._async_partitions import AsyncPartition, AsyncPartitions
+from quorate._async_queue import AsyncClaim, AsyncQueue
+from quorate._async_schedule import AsyncSchedule, AsyncScheduledRun
 from quorate._config import AsyncConfig, Config
 from quorate._context import call_context, current_baggage, current_lane
-from quorate._election import AsyncElection, Election
 from quorate._errors import (
     CancelledError,
     ClosedError,
@@ -55,23 +44,20 @@ from quorate._errors import (
 from quorate._exit import close_on_sigterm
 from quorate._http import HttpResponse
 from quorate._limits import HoldLimits
-from quorate._once import AsyncOnce, AsyncRun, Once, Run
 from quorate._ownership import DroppedHandleWarning
-from quorate._partitions import AsyncPartition, AsyncPartitions, Partition, Partitions
-from quorate._queue import AsyncClaim, AsyncQueue, Claim, Queue
 from quorate._quorate import Admission, Compare, Op, Pick, Service, lane_of, with_lane
-from quorate._schedule import AsyncSchedule, AsyncScheduledRun, Schedule, ScheduledRun
 from quorate._snapshot import ConfigSnapshot
 from quorate._sync import Client
-from quorate._sync_handles import (
-    Leadership,
-    Lease,
-    Lock,
-    LockGuard,
-    LostSignal,
-    Registration,
-    Stream,
-)
+from quorate._sync_barrier import Barrier, DoubleBarrier, Participant
+from quorate._sync_election import Election
+from quorate._sync_handles import Leadership, Lease, Lock, LockGuard, Registration
+from quorate._sync_held import LostSignal
+from quorate._sync_once import Once, Run
+from quorate._sync_partitions import Partition, Partitions
+from quorate._sync_queue import Claim, Queue
+from quorate._sync_schedule import Schedule, ScheduledRun
+from quorate._tasks import AsyncStream, Entering
+from quorate._threads import Stream
 from quorate._values import (
     CacheState,
     ConfigFreshness,

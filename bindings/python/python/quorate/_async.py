@@ -1,5 +1,8 @@
-"""The client for asyncio. Cancelling a task withdraws what it awaits, except that a release goes on
-in the background."""
+"""The client. Ctrl-C interrupts every blocking call, and withdraws it.
+
+With asyncio, cancelling a task withdraws what it awaits, except that a release goes on in the background.
+The blocking forms of this and the other ``_async`` modules are generated: see ``generate_blocking.py``.
+"""
 
 from __future__ import annotations
 
@@ -8,27 +11,19 @@ from datetime import datetime, tzinfo
 from functools import partial
 
 from quorate import _loop, _quorate
-from quorate._async_handles import (
-    AsyncLease,
-    AsyncLock,
-    AsyncLockGuard,
-    AsyncRegistration,
-    AsyncStream,
-    AsyncWatch,
-    Entering,
-    check_in_task,
-)
-from quorate._barrier import AsyncBarrier, AsyncDoubleBarrier
+from quorate._async_barrier import AsyncBarrier, AsyncDoubleBarrier
+from quorate._async_election import AsyncElection
+from quorate._async_handles import AsyncLease, AsyncLock, AsyncLockGuard, AsyncRegistration
+from quorate._async_once import AsyncOnce, AsyncRun
+from quorate._async_partitions import AsyncPartitions
+from quorate._async_queue import AsyncQueue
+from quorate._async_schedule import AsyncSchedule
 from quorate._base import BaseClient, SortBy, decided
 from quorate._config import AsyncConfig, Updater, Validator
-from quorate._election import AsyncElection
 from quorate._handles import registering
 from quorate._limits import HoldLimits, start_limits
-from quorate._once import AsyncOnce, AsyncRun
 from quorate._ownership import hand_over
-from quorate._partitions import AsyncPartitions
-from quorate._queue import AsyncQueue
-from quorate._schedule import AsyncSchedule
+from quorate._tasks import AsyncStream, AsyncWatch, Entering, check_in_task, watching
 from quorate._values import (
     Duration,
     HasId,
@@ -43,12 +38,14 @@ from quorate._values import (
     ServiceSummary,
     ServiceView,
     TxnResult,
-    WatchBatch,
 )
 
 
 class AsyncClient(BaseClient):
-    """A connection to a Quorate cluster, for asyncio. One serves any number of event loops."""
+    """A connection to a Quorate cluster. Thread-safe.
+
+    With asyncio, one client serves any number of event loops.
+    """
 
     async def connected(self) -> None:
         """Waits until a server answers. No other call needs it."""
@@ -89,8 +86,7 @@ class AsyncClient(BaseClient):
         ttl: Duration = 10.0,
         keep: bool = True,
     ) -> Entering[AsyncRegistration]:
-        """Registers an instance; ready when a server has it. Await it, or enter it with
-        ``async with``.
+        """Registers an instance; ready when a server has it.
 
         ``address``: ``host:port``, or a port alone. A missing or wildcard host becomes the local
         address of the connection to the server.
@@ -98,6 +94,8 @@ class AsyncClient(BaseClient):
         ``weight``: share of calls relative to others, 0 to 65535.
         ``ttl``: seconds it stays when this program vanishes, 1 to 3600.
         ``keep=False``: end it when its last reference goes.
+
+        With asyncio, await it, or enter it with ``async with``.
         """
 
         async def make() -> AsyncRegistration:
@@ -140,8 +138,8 @@ class AsyncClient(BaseClient):
         headers: Labels | None = None,
         verified: bool = False,
     ) -> _quorate.Admission:
-        """Checks an incoming call against the caller lists and limits of ``service``. Use
-        ``with await client.admit(...)``, or ``release()`` the result when the call ends.
+        """Checks an incoming call against the caller lists and limits of ``service``. Use the
+        result in a ``with`` block, or ``release()`` it when the call ends.
 
         ``caller``: the calling service, as ``namespace/name``.
         ``verified``: that name comes from a verified client certificate, and not from a header.
@@ -149,6 +147,8 @@ class AsyncClient(BaseClient):
         Decides from memory; only the first call may wait for the policy, at most
         ``request_timeout``. Raises ``PermissionDeniedError``, or ``ResourceExhaustedError`` with
         ``retry_after``.
+
+        With asyncio, that is ``with await client.admit(...)``.
         """
         call = service, caller, method, path, labels, headers, verified
         admission = self._core.try_admit(*call)
@@ -170,8 +170,10 @@ class AsyncClient(BaseClient):
         limits: HoldLimits | None = None,
     ) -> AsyncLock:
         """A lock, which outlives a program that vanishes by ``ttl`` seconds. ``timeout``: seconds
-        to wait; 0 tries once. ``cancel_on_loss``: cancel the block's task when the lock is lost.
-        ``shared``: a read lock, held together with other shared holders."""
+        to wait; 0 tries once. ``shared``: a read lock, held together with other shared holders.
+
+        With asyncio, ``cancel_on_loss`` cancels the block's task when the lock is lost.
+        """
         request = partial(self._core.lock, name, ttl, timeout, shared)
         return AsyncLock(self._core, name, request, cancel_on_loss, limits)
 
@@ -185,9 +187,11 @@ class AsyncClient(BaseClient):
         shared: bool = False,
         limits: HoldLimits | None = None,
     ) -> Entering[AsyncLockGuard]:
-        """Takes the lock if nobody holds it and nobody waits for it, or raises
-        ``ConflictError``. Await it, or enter it with ``async with``. ``keep=False``: end it when its last reference goes. ``shared``: a read lock, which other shared
-        holders do not block."""
+        """Takes the lock if nobody holds it and nobody waits for it, or raises ``ConflictError``. ``keep=False``: end
+        it when its last reference goes. ``shared``: a read lock, which other shared holders do not block.
+
+        With asyncio, await it, or enter it with ``async with``.
+        """
 
         async def make() -> AsyncLockGuard:
             started = start_limits(limits, check_in_task)
@@ -218,8 +222,10 @@ class AsyncClient(BaseClient):
         return AsyncElection(self._core, name, ttl, limits)
 
     def lease(self, ttl: Duration, *, keep: bool = True) -> Entering[AsyncLease]:
-        """Takes a lease of so many seconds, and renews it. Await it, or enter it with
-        ``async with``. ``keep=False``: end it when its last reference goes."""
+        """Takes a lease of so many seconds, and renews it. ``keep=False``: end it when its last reference goes.
+
+        With asyncio, await it, or enter it with ``async with``.
+        """
 
         async def make() -> AsyncLease:
             lease = AsyncLease(self._core, await _loop.run(self._core.lease(ttl)))
@@ -245,16 +251,17 @@ class AsyncClient(BaseClient):
         opens_on_release: bool = False,
         limits: HoldLimits | None = None,
     ) -> AsyncQueue:
-        """A work queue. Keep the object and share it: it caches settings and leases.
+        """A work queue. Keep the object and share it: it reuses its leases.
 
-        ``priority``: deliver by priority, lower numbers first, instead of in the order of arrival.
+        ``priority``: has no effect, since every queue takes priorities.
         ``ttl``: seconds after which the item of a consumer that died is delivered again.
         ``max_deliveries``: deliveries after which an item is set aside; 10 by default.
         ``opens_at_size``, ``opens_on_item``, ``opens_on_release``: deliver nothing until the queue
         has so many items, an item of this name is put, or ``release()`` is called.
 
         All but ``ttl`` and ``limits`` are stored on first use. An option that is left out follows
-        the stored setting, and a different one makes calls raise ``ConflictError``.
+        the stored setting. Another ``max_deliveries`` replaces it, and other conditions make calls raise
+        ``ConflictError``.
         """
         conditions = opens_at_size, opens_on_item, opens_on_release
         queue = _quorate.Queue(self._core, name, ttl, max_deliveries, *conditions)
@@ -286,7 +293,16 @@ class AsyncClient(BaseClient):
         ttl: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> AsyncSchedule:
-        """See ``Client.schedule``."""
+        """A job whose scheduled times each run on one of all replicas: ``schedule(...).run(job)``.
+
+        ``when``: a cron expression of five fields, or of six with seconds first; or a period, such
+        as ``"15m"``, seconds or a ``timedelta``, which counts from 1970 on the zone's clock.
+        ``zone``: a name such as ``"Europe/London"``, or a ``ZoneInfo``.
+        ``grace``: of the times that no replica could run, the latest still runs if it is no older
+        than so many seconds; 300 by default. 0 skips them all.
+        ``overlap``: start a run while earlier ones go on. Otherwise such a time counts as missed.
+        ``ttl``: seconds after which another replica takes over from one that died; 60 by default.
+        """
         return AsyncSchedule(self._core, name, when, zone, grace, overlap, ttl, limits)
 
     def partitions(
@@ -301,7 +317,16 @@ class AsyncClient(BaseClient):
         handover_timeout: Duration | None = None,
         limits: HoldLimits | None = None,
     ) -> AsyncPartitions:
-        """See ``Client.partitions``."""
+        """Work that is divided among the live workers, each part with one owner: ``partitions(...).run(job)``.
+
+        ``count``: the number of partitions, 1 to 16,384. Without it, the group has the names given to ``add``.
+        ``ttl``: seconds after which other workers take over from one that died.
+        ``weight``: this worker's share relative to the others, 1 to 65535.
+        ``worker``: a stable name, under which a restarted worker gets its partitions back.
+        ``grace``: whole seconds for which they wait for it, unowned; 30 by default, 0 for none. Requires ``worker``.
+        ``handover_timeout``: seconds after which a job that ignores ``stopping`` loses its guard. The next owner
+        starts at the latest ``ttl`` seconds later.
+        """
         group = _quorate.Partitions(self._core, name, count, ttl, weight, worker, grace, handover_timeout)
         return AsyncPartitions(self._core, name, group, limits)
 
@@ -328,12 +353,14 @@ class AsyncClient(BaseClient):
         cancel_on_loss: bool = True,
         limits: HoldLimits | None = None,
     ) -> bool:
-        """Awaits ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
+        """Calls ``job(run)`` unless a replica has completed the job for the time ``scheduled``, and
         returns whether it did. While another replica runs the job, it waits, at most ``timeout``
         seconds, and takes over if that replica fails or dies.
 
         ``scheduled``: the time in the schedule, not the current time, as a ``datetime`` with a time
         zone or as Unix seconds. Raises ``OutOfRangeError`` if it is older than the records.
+
+        With asyncio, the result of ``job`` is awaited.
         """
         once = self.once(name, scheduled, ttl=ttl, timeout=timeout, limits=limits)
         return await once.run(job, cancel_on_loss=cancel_on_loss)
@@ -348,8 +375,7 @@ class AsyncClient(BaseClient):
         timeout: Duration | None = None,
     ) -> Entering[AsyncConfig]:
         """Loads the keys under ``prefix`` and keeps them up to date in memory. It starts from the
-        disk cache if no server is reachable. Await it, or enter it with
-        ``async with``.
+        disk cache if no server is reachable.
 
         ``document``: read the configuration document ``NAME`` or ``NAMESPACE/NAME`` instead.
         ``json``: decode each value; otherwise values are ``bytes``.
@@ -357,6 +383,8 @@ class AsyncClient(BaseClient):
         exception or returning ``False``. The last good one then stays in force. After the first
         snapshot it runs on a background thread.
         ``timeout``: seconds to wait for the first snapshot; ``request_timeout`` by default.
+
+        With asyncio, await it, or enter it with ``async with``.
         """
 
         async def make() -> AsyncConfig:
@@ -448,6 +476,9 @@ class AsyncClient(BaseClient):
         from now or from ``start_revision`` on. Raises ``OutOfRangeError`` if the history it needs
         was compacted away.
 
-        Await it, or enter it with ``async with``: it delivers every write that begins after that."""
+        Without ``start_revision``, it is ready when a server has the watch. It then delivers every later write.
+
+        With asyncio, await it, or enter it with ``async with``, to wait until it is ready.
+        """
         stream = self._core.watch(key, prefix, start_revision or 0, previous)
-        return AsyncWatch(stream, None if start_revision else self._core)
+        return watching(stream, None if start_revision else self._core)

@@ -1,264 +1,26 @@
-"""What the client for asyncio hands out, to be read from or held: streams, locks, registrations."""
+"""What a client hands out to be held: locks, leadership, leases, registrations."""
 
 from __future__ import annotations
 
-import inspect
-import sys
-from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
-from functools import cached_property
 from types import TracebackType
-from typing import Any, ClassVar, Generic, TypeVar
 
 from quorate import _loop, _quorate
-from quorate._deferred import asyncio
-from quorate._errors import ForkedClientError, LockLostError, QuorateError, QuorateTimeoutError
-from quorate._handles import Fenced, Leased, Losable, Registered, Renewed, not_given_up, registering
+from quorate._async_held import _AsyncHeld, _AsyncRenewed
+from quorate._errors import ForkedClientError
+from quorate._handles import Leased, Registered, registering
 from quorate._limits import HoldLimits, start_limits
-from quorate._logging import logger
 from quorate._ownership import Acquisitions, hand_over
-from quorate._values import (
-    Duration,
-    HasId,
-    InstanceStatus,
-    LeaseInfo,
-    PutResult,
-    RemovalReason,
-    TxnResult,
-    WatchBatch,
-)
-
-T = TypeVar("T")
-Self = TypeVar("Self", bound="_AsyncHeld")
-Held = TypeVar("Held", bound="_AsyncHeld")
-Guard = TypeVar("Guard", bound="AsyncFenced")
+from quorate._tasks import AsyncGuarded, Entering, check_in_task, task_id
+from quorate._values import Duration, HasId, InstanceStatus, LeaseInfo, PutResult, RemovalReason, TxnResult
 
 
-class AsyncStream(Generic[T]):
-    """An async iterator. It ends when it or its client is closed."""
-
-    def __init__(self, stream: _quorate.Stream[T]) -> None:
-        self._stream = stream
-        #: What came at the moment its reader was cancelled: an item, or an error.
-        self._unread: list[tuple[T | None, BaseException | None]] = []
-
-    def __aiter__(self) -> AsyncStream[T]:
-        return self
-
-    async def __anext__(self) -> T:
-        item = await self.next()
-        if item is None:
-            raise StopAsyncIteration
-        return item
-
-    async def next(self, timeout: Duration | None = None) -> T | None:
-        """The next item, or ``None`` at the end. Raises ``QuorateTimeoutError`` after ``timeout``
-        seconds; the stream stays open, and loses no item."""
-        if not self._unread:
-            return await _loop.run(self._stream.next(timeout), self._keep)
-        item, error = self._unread.pop(0)
-        if error is not None:
-            raise error
-        return item
-
-    def _keep(self, item: T | None, error: BaseException | None) -> None:
-        if not isinstance(error, QuorateTimeoutError):
-            self._unread.append((item, error))
-
-    async def close(self) -> None:
-        """Ends it, also for a task that waits for the next item."""
-        self._stream.close()
-
-    async def __aenter__(self) -> AsyncStream[T]:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        try:
-            self._stream.close()
-        except ForkedClientError:
-            pass
-
-
-class AsyncWatch(AsyncStream[WatchBatch]):
-    """The changes of keys. ``await`` and ``async with`` wait until a server has the watch."""
-
-    def __init__(self, stream: _quorate.Stream[WatchBatch], core: _quorate.Core | None) -> None:
-        """``core`` is ``None`` for a watch with a start revision, which need not wait."""
-        super().__init__(stream)
-        self._core = core
-
-    def __await__(self) -> Generator[Any, None, AsyncWatch]:
-        return self.__aenter__().__await__()
-
-    async def __aenter__(self) -> AsyncWatch:
-        if self._core is not None:
-            await _loop.run(self._core.watches_started())
-            self._core = None
-        return self
-
-
-class AsyncLostSignal:
-    """Tells of a loss, as an ``asyncio.Event`` would."""
-
-    def __init__(self, handle: Renewed) -> None:
-        self._handle = handle
-
-    def is_set(self) -> bool:
-        return self._handle.is_lost
-
-    async def wait(self, timeout: Duration | None = None) -> bool:
-        """Waits until it is lost; ``False`` when the seconds are up or it was given up."""
-        return await _loop.run(self._handle._losable.wait_lost(timeout))
-
-
-class _LossWatch:
-    """Cancels the task that made it when something is lost, as ``asyncio.timeout`` does when the
-    time is up."""
-
-    def __init__(self, handle: Losable) -> None:
-        task = asyncio.current_task()
-        assert task is not None, "a context manager is entered by a task"
-        self._task = task
-        self._cancelling = self._cancel_requests()
-        self._fired = False
-        self._watching = asyncio.ensure_future(self._watch(handle))
-
-    def _cancel_requests(self) -> int:
-        return self._task.cancelling() if sys.version_info >= (3, 11) else 0
-
-    async def _watch(self, handle: Losable) -> None:
-        if await _loop.run(handle.wait_lost(None)):
-            self._fired = True
-            self._task.cancel()
-
-    async def end(self, error: BaseException | None) -> bool:
-        """Stops watching. Whether the loss, and nothing else, cancelled the task."""
-        self._watching.cancel()
-        if not self._fired:
-            return False
-        if not isinstance(error, asyncio.CancelledError):
-            # The cancellation may be on its way still: let it arrive here.
-            try:
-                await asyncio.sleep(0)
-            except asyncio.CancelledError:
-                pass
-        if sys.version_info >= (3, 11):
-            self._task.uncancel()
-        return self._cancel_requests() <= self._cancelling
-
-
-class _AsyncHeld:
-    """Something that is held until it is given up; as a context manager, until the end of its
-    block."""
-
-    async def _give_up(self) -> None:
-        raise NotImplementedError
-
-    async def __aenter__(self: Self) -> Self:
-        return self
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        await self._end_block(error)
-
-    async def _end_block(self, error: BaseException | None) -> None:
-        try:
-            await self._give_up()
-        except QuorateError as failure:
-            not_given_up(failure, error)
-
-
-class _AsyncRenewed(Renewed, _AsyncHeld):
-    @property
-    def lost(self) -> AsyncLostSignal:
-        """Set when it is lost."""
-        return AsyncLostSignal(self)
-
-
-class Entering(Coroutine[Any, Any, Held], Generic[Held]):
-    """To be awaited, run as a task, or entered with ``async with``."""
-
-    def __init__(self, make: Callable[[], Awaitable[Held]]) -> None:
-        self._make = make
-        self._entered: Held | None = None
-
-    def __await__(self) -> Generator[Any, None, Held]:
-        return self._make().__await__()
-
-    @cached_property
-    def _steps(self) -> Generator[Any, None, Held]:
-        return self.__await__()
-
-    def send(self, value: None, /) -> Any:
-        return self._steps.send(value)
-
-    def throw(self, *error: Any) -> Any:
-        return self._steps.throw(*error)
-
-    def close(self) -> None:
-        self._steps.close()
-
-    async def __aenter__(self) -> Held:
-        held = await self._make()
-        self._entered = held
-        return await held.__aenter__()
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        held, self._entered = self._entered, None
-        assert held is not None, "it is left only after it was entered"
-        await held.__aexit__(kind, error, traceback)
-
-
-class AsyncFenced(Fenced, _AsyncRenewed):
-    """Guards a block, and offers fenced writes."""
-
-    #: The guard's kind, for errors.
-    _kind: ClassVar[str]
-    _watch: _LossWatch | None = None
-
-    def __init__(self, guard: _quorate.Guard, cancel_on_loss: bool) -> None:
-        super().__init__(guard)
-        self._cancel_on_loss = cancel_on_loss
-
-    def _lost_error(self) -> QuorateError:
-        return LockLostError(f'{self._kind} "{self._guard.name}" was lost; the block was cancelled')
+class _AsyncFenced(AsyncGuarded):
+    """Offers fenced writes."""
 
     async def _give_up(self) -> None:
         await _loop.run(self._guard.unlock())
-
-    async def __aenter__(self: Guard) -> Guard:
-        self._begin_block(is_async=True)
-        if self._cancel_on_loss:
-            self._watch = _LossWatch(self._guard)
-        return self
-
-    async def _was_cancelled_by_loss(self, error: BaseException | None) -> bool:
-        watch, self._watch = self._watch, None
-        return watch is not None and await watch.end(error)
-
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        is_lost = await self._was_cancelled_by_loss(error)
-        if not self._releases_later(error):
-            if is_lost:
-                _loop.start(self._guard.unlock())
-            else:
-                await self._end_block(error)
-        if is_lost and (error is None or isinstance(error, asyncio.CancelledError)):
-            raise self._lost_error() from None
 
     async def put(
         self,
@@ -283,9 +45,12 @@ class AsyncFenced(Fenced, _AsyncRenewed):
         return await _loop.run(self._guard.txn(list(when), list(then), list(otherwise)))
 
 
-class AsyncWork(AsyncFenced):
-    """A claim, run or participant. Its ``async with`` block completes it, unless an exception or a
-    cancellation ends the block, which releases it."""
+class AsyncWork(_AsyncFenced):
+    """A claim, run or participant. Its ``async with`` block completes it, unless an exception ends the
+    block, which releases it.
+
+    With asyncio, a cancellation releases it too.
+    """
 
     #: Limits the completion at the end of a block.
     _timeout: Duration | None = None
@@ -300,7 +65,7 @@ class AsyncWork(AsyncFenced):
                 await _loop.run(self._guard.finish(self._timeout))
 
 
-class AsyncLockGuard(AsyncFenced):
+class AsyncLockGuard(_AsyncFenced):
     """A held lock, permit or barrier, renewed in the background."""
 
     _consequence = "the lock was released"
@@ -318,8 +83,10 @@ class AsyncLockGuard(AsyncFenced):
 
 class AsyncLock:
     """A lock or a semaphore's permit to be acquired: ``async with client.lock("name") as guard:``.
-    The block is never entered without it. If it is lost meanwhile, the block's task is cancelled,
-    and leaving the block raises ``LockLostError``."""
+    The block is never entered without it; if it was lost meanwhile, leaving the block raises ``LockLostError``.
+
+    With asyncio, the loss also cancels the block's task.
+    """
 
     def __init__(
         self,
@@ -344,17 +111,17 @@ class AsyncLock:
         """
         held = await _loop.run(self._request(start_limits(self._limits, check_in_task)))
         guard = AsyncLockGuard(held, self._cancel_on_loss)
-        self._acquisitions.add(guard, id(asyncio.current_task()))
+        self._acquisitions.add(guard, task_id())
         return hand_over(guard, self._core, keep)
 
     async def release(self) -> None:
         """Releases the lock that this object acquired. Raises ``LockLostError`` if it was lost
         before, and ``FailedPreconditionError`` if it is not held."""
-        await self._acquisitions.to_release(id(asyncio.current_task())).unlock()
+        await self._acquisitions.to_release(task_id()).unlock()
 
     async def __aenter__(self) -> AsyncLockGuard:
         guard = await self.acquire()
-        self._acquisitions.enter_block(guard, id(asyncio.current_task()))
+        self._acquisitions.enter_block(guard, task_id())
         return await guard.__aenter__()
 
     async def __aexit__(
@@ -363,11 +130,11 @@ class AsyncLock:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        guard = self._acquisitions.leave_block(id(asyncio.current_task()))
+        guard = self._acquisitions.leave_block(task_id())
         await guard.__aexit__(kind, error, traceback)
 
 
-class AsyncLeadership(AsyncFenced):
+class AsyncLeadership(_AsyncFenced):
     """Leadership, renewed in the background."""
 
     _consequence = "the leadership was resigned"
@@ -448,10 +215,14 @@ class AsyncRegistration(Registered, _AsyncHeld):
         await _loop.run(self._registration.update(status, weight, changed))
 
     def check(self, healthy: Callable[[], Awaitable[bool]], *, interval: Duration = 3.0) -> None:
-        """Awaits ``healthy()`` in a task, now and every ``interval`` seconds, for as long as the
+        """Runs ``healthy()`` in the background, now and every ``interval`` seconds, for as long as the
         instance is registered, in the place of any check before. ``True`` makes the instance up.
         ``False``, an exception, or no answer within the interval (at least 2 s) make one down that
-        is up. One that is draining stays so."""
+        is up. One that is draining stays so. A blocking client calls it on a thread, and overtakes a
+        call that hangs after about 10 s.
+
+        With asyncio, it is awaited in a task.
+        """
         check_in_task(self._registration.checks(interval), healthy)
 
     async def deregister(self) -> None:
@@ -459,31 +230,3 @@ class AsyncRegistration(Registered, _AsyncHeld):
         await _loop.run(self._registration.deregister())
 
     _give_up = deregister
-
-
-#: A loop does not keep its tasks alive.
-_checking: set[asyncio.Task[None]] = set()
-
-
-def check_in_task(checks: _quorate.Stream[_quorate.Check], healthy: Callable[[], object]) -> None:
-    task = asyncio.create_task(_answer(AsyncStream(checks), healthy))
-    _checking.add(task)
-    task.add_done_callback(_checking.discard)
-
-
-async def _answer(questions: AsyncStream[_quorate.Check], healthy: Callable[[], object]) -> None:
-    # Only the end of the program, or a fork, fails it.
-    with suppress(QuorateError):
-        async for question in questions:
-            # In a task of its own: if that is cancelled, the checks go on.
-            (answer,) = await asyncio.gather(_within(question, healthy), return_exceptions=True)
-            if isinstance(answer, BaseException):
-                logger.error("a health check raised an exception", exc_info=answer)
-            question.report(None if answer is None else answer is True)
-
-
-async def _within(question: _quorate.Check, healthy: Callable[[], object]) -> bool | None:
-    result = healthy()
-    if inspect.isawaitable(result):
-        result = await asyncio.wait_for(result, question.patience())
-    return None if result is None else bool(result)

@@ -18,11 +18,13 @@ from functools import partial
 from typing import Any
 
 from quorate import _exit, _loop, _quorate, _testing, _uwsgi
-from quorate._async_handles import AsyncStream, _AsyncHeld
+from quorate._async_held import _AsyncHeld
 from quorate._errors import ClosedError, FailedPreconditionError, ForkedClientError, QuorateError
 from quorate._logging import notices
 from quorate._snapshot import ConfigSnapshot, decode_json
-from quorate._sync_handles import Stream, _Held
+from quorate._sync_held import _Held
+from quorate._tasks import AsyncStream
+from quorate._threads import Stream
 from quorate._values import ConfigFreshness, ConfigRejection, Duration
 
 Validator = Callable[[ConfigSnapshot], object]

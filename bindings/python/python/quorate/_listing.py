@@ -18,7 +18,7 @@ from quorate._errors import ClosedError, NotFoundError
 from quorate._handles import registering
 from quorate._logging import notices
 from quorate._sync import Client
-from quorate._sync_handles import check_on_thread
+from quorate._threads import check_on_thread
 
 #: Seconds after which a worker registers even if it does not seem ready: the address may be a proxy's.
 _READY_TIMEOUT = 2.0

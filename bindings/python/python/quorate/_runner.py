@@ -14,15 +14,15 @@ from functools import partial
 from typing import Any, Generic, NoReturn, TypeVar
 
 from quorate import _loop, _quorate, _stopping
-from quorate._async_handles import AsyncFenced
 from quorate._deferred import asyncio
 from quorate._errors import CancelledError, ForkedClientError, QuorateError
 from quorate._handles import Fenced
 from quorate._jobs import await_job, call_job, code_behind, printable, summary
 from quorate._scope import POLL_INTERVAL, after
+from quorate._tasks import AsyncGuarded
 
 Guard = TypeVar("Guard", bound=Fenced)
-AsyncGuard = TypeVar("AsyncGuard", bound=AsyncFenced)
+AsyncGuard = TypeVar("AsyncGuard", bound=AsyncGuarded)
 Completion = Callable[[], "_quorate.Operation[_quorate.PendingTurn | None]"]
 #: Seconds for which an event loop may outlive the ``run`` that a signal has stopped.
 _LINGER = 1.0
@@ -44,7 +44,7 @@ class _Lanes(Generic[Guard]):
         self._errors: list[BaseException] = []
         self._last: tuple[object, BaseException | None] = None, None
 
-    def result(self) -> object:
+    def _result(self) -> object:
         """Returns or raises as the leader's job did that has concluded the loop."""
         result, error = self._last
         if error is not None:
@@ -106,6 +106,11 @@ class Threads(_Lanes[Guard]):
                     self._runner.next().wait()
             raise self._errors[0]
 
+    def lead(self) -> object:
+        """``run``, for an election. A signal has its usual effect afterwards."""
+        self.run(_stopping.send_signal)
+        return self._result()
+
     def _start(self, turn: _quorate.PendingTurn) -> None:
         lane = self._stopping_at_error()(self._work)
         try:
@@ -149,6 +154,11 @@ class Tasks(_Lanes[AsyncGuard]):
                 # A leader has no result, and its error would cancel the loops beside it. The signal ends the process.
                 await asyncio.Event().wait()
             raise self._errors[0]
+
+    async def lead(self) -> object:
+        """``run``, for an election."""
+        await self.run()
+        return self._result()
 
     async def _work(self, turn: _quorate.PendingTurn | None) -> None:
         with self._stopping_at_error():

@@ -26,11 +26,12 @@ from apscheduler.util import iscoroutinefunction_partial  # type: ignore[import-
 
 from quorate import _loop, _quorate
 from quorate._async import AsyncClient
+from quorate._async_once import AsyncRun
 from quorate._errors import CancelledError, InvalidArgumentError, QuorateError, QuorateTimeoutError
 from quorate._handles import Fenced
 from quorate._jobs import summary
-from quorate._once import AsyncRun, Run
 from quorate._sync import Client
+from quorate._sync_once import Run
 from quorate._values import Duration
 
 __all__ = ["Executor"]

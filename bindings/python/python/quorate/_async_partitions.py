@@ -1,4 +1,4 @@
-"""Work that is divided among the live workers, for both clients."""
+"""Work that is divided among the live workers."""
 
 from __future__ import annotations
 
@@ -8,21 +8,27 @@ from functools import partial
 from typing import TypeVar
 
 from quorate import _loop, _quorate
-from quorate._async_handles import AsyncWork, check_in_task
-from quorate._handles import Fenced, registration_request
+from quorate._async_handles import AsyncWork
+from quorate._handles import registration_request
 from quorate._limits import HoldLimits, start_limits
-from quorate._runner import Tasks, Threads
+from quorate._runner import Tasks
 from quorate._stopping import stopped_before_uvicorn
-from quorate._sync_handles import Work, check_on_thread
+from quorate._tasks import check_in_task
 from quorate._values import Duration, InstanceStatus
 
-Group = TypeVar("Group", bound="_BasePartitions")
+Group = TypeVar("Group", bound="AsyncPartitions")
 
 
-class _Owned(Fenced):
+class AsyncPartition(AsyncWork):
+    """A partition that this worker owns. It has a fencing token, reports its loss and offers fenced writes."""
+
     # The next owner repeats nothing, so it can wait for work that has outlived the function.
     _completes = False
-    _tenure: _quorate.Tenure
+    _kind = "partition"
+
+    def __init__(self, guard: _quorate.Guard, tenure: _quorate.Tenure, cancel_on_loss: bool) -> None:
+        super().__init__(guard, cancel_on_loss)
+        self._tenure = tenure
 
     @property
     def name(self) -> str:
@@ -45,39 +51,13 @@ class _Owned(Fenced):
         Unless it is lost, ``save`` and fenced writes still work."""
         return self._tenure.is_stopping()
 
-
-class Partition(_Owned, Work):
-    """A partition that this worker owns. It has a fencing token, reports its loss and offers fenced writes."""
-
-    def __init__(self, guard: _quorate.Guard, tenure: _quorate.Tenure) -> None:
-        super().__init__(guard)
-        self._tenure = tenure
-
-    def save(self, value: str | bytes) -> None:
+    async def save(self, value: str | bytes) -> None:
         """Writes the checkpoint, of at most 16 KiB, if this worker still owns the partition. Otherwise it raises
         ``LockLostError``."""
-        self._tenure.save(value).wait()
-
-    def wait_stopping(self, timeout: Duration | None = None) -> bool:
-        """Waits until ``stopping`` is true; ``False`` when the seconds are up."""
-        return self._tenure.wait_stopping(timeout).wait()
-
-
-class AsyncPartition(_Owned, AsyncWork):
-    """A ``Partition`` for asyncio."""
-
-    _kind = "partition"
-
-    def __init__(self, guard: _quorate.Guard, tenure: _quorate.Tenure, cancel_on_loss: bool) -> None:
-        super().__init__(guard, cancel_on_loss)
-        self._tenure = tenure
-
-    async def save(self, value: str | bytes) -> None:
-        """See ``Partition.save``."""
         await _loop.run(self._tenure.save(value))
 
     async def wait_stopping(self, timeout: Duration | None = None) -> bool:
-        """See ``Partition.wait_stopping``."""
+        """Waits until ``stopping`` is true; ``False`` when the seconds are up."""
         return await _loop.run(self._tenure.wait_stopping(timeout))
 
 
@@ -85,7 +65,9 @@ def _flat(names: Iterable[str | Iterable[str]]) -> list[str]:
     return [name for given in names for name in ([given] if isinstance(given, str) else given)]
 
 
-class _BasePartitions:
+class AsyncPartitions:
+    """A group of partitions, each of which one live worker owns."""
+
     def __init__(self, core: _quorate.Core, name: str, group: _quorate.Partitions, limits: HoldLimits | None) -> None:
         self._core = core
         self._group = group
@@ -123,43 +105,25 @@ class _BasePartitions:
         so any thread and a signal handler can call it."""
         self._group.stop()
 
-
-class Partitions(_BasePartitions):
-    """A group of partitions, each of which one live worker owns."""
-
-    def run(self, job: Callable[[Partition], object]) -> None:
-        """Joins the group as one worker, and calls ``job(partition)`` on a thread for each partition that it owns,
-        through any outage. The job works until ``partition.stopping``; the next owner starts when it has returned.
+    async def run(self, job: Callable[[AsyncPartition], object], *, cancel_on_loss: bool = True) -> None:
+        """Joins the group as one worker, and calls ``job(partition)`` for each partition that it owns, through any
+        outage. The job works until ``partition.stopping``; the next owner starts when it has returned. A blocking job
+        has a thread of its own.
 
         An exception is logged, and only that partition starts again, after a backoff. A job that returns unasked
         starts again after a second. This ends as ``Queue.run`` does: after ``stop()``, SIGTERM or Ctrl-C, or with
         ``ClosedError``. Raises ``ConflictError`` if the group has another count.
+
+        With asyncio, each job is a task, which a handover does not cancel. See also ``AsyncQueue.run``.
         """
-        runner = self._group.runner(start_limits(self._limits, check_on_thread), self._instance)
-        Threads(runner, Partition, job).run()
-
-    def add(self, *names: str | Iterable[str]) -> None:
-        """Adds partitions to a group without a count, all or none. Names that it has already are ignored."""
-        self._group.add(_flat(names)).wait()
-
-    def remove(self, *names: str | Iterable[str]) -> None:
-        """Removes partitions and their checkpoints, all or none. Their jobs see ``stopping``."""
-        self._group.remove(_flat(names)).wait()
-
-
-class AsyncPartitions(_BasePartitions):
-    """``Partitions`` for asyncio."""
-
-    async def run(self, job: Callable[[AsyncPartition], object], *, cancel_on_loss: bool = True) -> None:
-        """See ``Partitions.run`` and ``AsyncQueue.run``. Each job is a task, which a handover does not cancel."""
         runner = self._group.runner(start_limits(self._limits, check_in_task), self._instance)
         with stopped_before_uvicorn(runner) if self._instance else nullcontext():
             await Tasks(runner, partial(AsyncPartition, cancel_on_loss=cancel_on_loss), job).run()
 
     async def add(self, *names: str | Iterable[str]) -> None:
-        """See ``Partitions.add``."""
+        """Adds partitions to a group without a count, all or none. Names that it has already are ignored."""
         await _loop.run(self._group.add(_flat(names)))
 
     async def remove(self, *names: str | Iterable[str]) -> None:
-        """See ``Partitions.remove``."""
+        """Removes partitions and their checkpoints, all or none. Their jobs see ``stopping``."""
         await _loop.run(self._group.remove(_flat(names)))

@@ -1,4 +1,4 @@
-"""Scheduled jobs, for both clients."""
+"""Scheduled jobs."""
 
 from __future__ import annotations
 
@@ -7,17 +7,22 @@ from datetime import datetime, timezone, tzinfo
 from functools import partial
 
 from quorate import _quorate
-from quorate._async_handles import AsyncWork, check_in_task
+from quorate._async_handles import AsyncWork
 from quorate._errors import InvalidArgumentError
 from quorate._limits import HoldLimits, start_limits
-from quorate._runner import Tasks, Threads
-from quorate._sync_handles import Work, check_on_thread
+from quorate._runner import Tasks
+from quorate._tasks import check_in_task
 from quorate._values import Duration
 
 
-class _Scheduled:
-    _guard: _quorate.Guard
-    _time: float
+class AsyncScheduledRun(AsyncWork):
+    """The run of one scheduled time. It has a fencing token, reports its loss and offers fenced writes."""
+
+    _kind = "the run of"
+
+    def __init__(self, guard: _quorate.Guard, time: float, cancel_on_loss: bool) -> None:
+        super().__init__(guard, cancel_on_loss)
+        self._time = time
 
     @property
     def name(self) -> str:
@@ -29,24 +34,6 @@ class _Scheduled:
         return datetime.fromtimestamp(self._time, timezone.utc)
 
 
-class ScheduledRun(_Scheduled, Work):
-    """The run of one scheduled time. It has a fencing token, reports its loss and offers fenced writes."""
-
-    def __init__(self, guard: _quorate.Guard, time: float) -> None:
-        super().__init__(guard)
-        self._time = time
-
-
-class AsyncScheduledRun(_Scheduled, AsyncWork):
-    """A ``ScheduledRun`` for asyncio."""
-
-    _kind = "the run of"
-
-    def __init__(self, guard: _quorate.Guard, time: float, cancel_on_loss: bool) -> None:
-        super().__init__(guard, cancel_on_loss)
-        self._time = time
-
-
 def _zone_name(zone: str | tzinfo) -> str:
     name = "UTC" if zone is timezone.utc else getattr(zone, "key", zone)
     if not isinstance(name, str):
@@ -54,7 +41,9 @@ def _zone_name(zone: str | tzinfo) -> str:
     return name
 
 
-class _BaseSchedule:
+class AsyncSchedule:
+    """A job whose scheduled times each run on one of all replicas."""
+
     def __init__(
         self,
         core: _quorate.Core,
@@ -75,24 +64,13 @@ class _BaseSchedule:
         so any thread and a signal handler can call it."""
         self._schedule.stop()
 
-
-class Schedule(_BaseSchedule):
-    """A job whose scheduled times each run on one of all replicas."""
-
-    def run(self, job: Callable[[ScheduledRun], object]) -> None:
+    async def run(self, job: Callable[[AsyncScheduledRun], object], *, cancel_on_loss: bool = True) -> None:
         """Calls ``job(run)`` for each time that falls to this replica, through any outage.
 
         An exception is logged and recorded, and that time is not repeated. A run that is lost, or fails in an outage,
         starts again. This ends as ``Queue.run`` does: after ``stop()``, SIGTERM or Ctrl-C, or with ``ClosedError``.
+
+        With asyncio, jobs run as those of ``AsyncQueue.run`` do.
         """
-        runner = self._schedule.runner(start_limits(self._limits, check_on_thread))
-        Threads(runner, ScheduledRun, job).run()
-
-
-class AsyncSchedule(_BaseSchedule):
-    """A ``Schedule`` for asyncio."""
-
-    async def run(self, job: Callable[[AsyncScheduledRun], object], *, cancel_on_loss: bool = True) -> None:
-        """See ``Schedule.run`` and ``AsyncQueue.run``."""
         runner = self._schedule.runner(start_limits(self._limits, check_in_task))
         await Tasks(runner, partial(AsyncScheduledRun, cancel_on_loss=cancel_on_loss), job).run()
