@@ -1,7 +1,9 @@
 """Generates the blocking client from the asyncio one: ``_syncNAME.py`` from each ``_asyncNAME.py``.
 
 Every build runs this, and git ignores the results. What only works with tasks is in ``_tasks.py``, and has a
-hand-written counterpart in ``_threads.py``. The argument is the package's directory; by default, the one beside this.
+hand-written counterpart in ``_threads.py``. Comments are lost, so a public attribute needs a docstring, not ``#:``.
+
+The argument is the package's directory; by default, the one beside this.
 """
 
 import ast
@@ -16,14 +18,13 @@ REPLACEMENTS = {
     r'(?s)\n\n *With asyncio\b.*?(?=\n\n|""")': "",
     r"\b([Aa])n(?= ``async with)": r"\1",
     r"\basync (?=def|with|for)|\bawait |Async(?=[A-Z])": "",
-    r"\b__a(enter|exit)__\b": r"__\1__",
+    r"\b__a(enter|exit|next)__\b": r"__\1__",
     r"\bquorate\._async": "quorate._sync",
     r"\bquorate\._tasks\b": "quorate._threads",
     r"\bTasks\b": "Threads",
     r"\btask_id\b": "thread_id",
     r"\bcheck_in_task\b": "check_on_thread",
     r"\bawait_job\b": "call_job",
-    r"\bload_async\b": "load",
 }
 #: Parameters, arguments, assignments and context managers with these names are left out.
 ONLY_ASYNCIO = {"cancel_on_loss", "_cancel_on_loss", "_kind", "stopped_before_uvicorn"}

@@ -12,6 +12,7 @@ from functools import partial
 
 from quorate import _loop, _quorate
 from quorate._async_barrier import AsyncBarrier, AsyncDoubleBarrier
+from quorate._async_config import AsyncConfig, load
 from quorate._async_election import AsyncElection
 from quorate._async_handles import AsyncLease, AsyncLock, AsyncLockGuard, AsyncRegistration
 from quorate._async_once import AsyncOnce, AsyncRun
@@ -19,8 +20,8 @@ from quorate._async_partitions import AsyncPartitions
 from quorate._async_queue import AsyncQueue
 from quorate._async_schedule import AsyncSchedule
 from quorate._base import BaseClient, SortBy, decided
-from quorate._config import AsyncConfig, Updater, Validator
-from quorate._handles import registering
+from quorate._config import Updater, Validator
+from quorate._handles import registration_request
 from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import hand_over
 from quorate._tasks import AsyncStream, AsyncWatch, Entering, check_in_task, watching
@@ -99,10 +100,8 @@ class AsyncClient(BaseClient):
         """
 
         async def make() -> AsyncRegistration:
-            operation = registering(
-                self._core, service, address, id, weight, zone, version, metadata, status, ttl
-            )
-            registration = AsyncRegistration(await _loop.run(operation))
+            request = registration_request(service, address, id, weight, zone, version, metadata, status, ttl)
+            registration = AsyncRegistration(await _loop.run(self._core.register(request, None, None)))
             return hand_over(registration, self._core, keep)
 
         return Entering(make)
@@ -388,8 +387,7 @@ class AsyncClient(BaseClient):
         """
 
         async def make() -> AsyncConfig:
-            updater = Updater(self._core, prefix, document, json, validator, timeout)
-            return AsyncConfig(await updater.load_async())
+            return await load(Updater(self._core, prefix, document, json, validator, timeout))
 
         return Entering(make)
 

@@ -9,7 +9,7 @@ from types import TracebackType
 from quorate import _loop, _quorate
 from quorate._async_held import _AsyncHeld, _AsyncRenewed
 from quorate._errors import ForkedClientError
-from quorate._handles import Leased, Registered, registering
+from quorate._handles import Leased, Registered, registration_request
 from quorate._limits import HoldLimits, start_limits
 from quorate._ownership import Acquisitions, hand_over
 from quorate._tasks import AsyncGuarded, Entering, check_in_task, task_id
@@ -164,7 +164,7 @@ class AsyncLeadership(_AsyncFenced):
         instance = service, address, id, weight, zone, version, metadata, status, ttl
 
         async def make() -> AsyncRegistration:
-            registered = await _loop.run(registering(self._core, *instance, self._guard))
+            registered = await _loop.run(self._core.register(registration_request(*instance), self._guard, None))
             return hand_over(AsyncRegistration(registered), self._core, keep)
 
         return Entering(make)

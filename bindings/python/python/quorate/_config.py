@@ -17,14 +17,10 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from quorate import _exit, _loop, _quorate, _testing, _uwsgi
-from quorate._async_held import _AsyncHeld
+from quorate import _exit, _quorate, _testing, _uwsgi
 from quorate._errors import ClosedError, FailedPreconditionError, ForkedClientError, QuorateError
 from quorate._logging import notices
 from quorate._snapshot import ConfigSnapshot, decode_json
-from quorate._sync_held import _Held
-from quorate._tasks import AsyncStream
-from quorate._threads import Stream
 from quorate._values import ConfigFreshness, ConfigRejection, Duration
 
 Validator = Callable[[ConfigSnapshot], object]
@@ -52,7 +48,7 @@ class Updater:
         #: Also keeps the client open.
         self._open = partial(_quorate.Config, core, prefix, document, json, validator is not None, timeout)
         self._validator = validator
-        self._accepted: _quorate.Candidate | None = None
+        self.accepted: _quorate.Candidate | None = None
         #: The exception behind the latest rejection.
         self._cause: Exception | None = None
         self._is_stopped = False
@@ -66,27 +62,11 @@ class Updater:
         if self._pid != pid and not self._is_stopped:
             with self._reopening.setdefault(pid, threading.RLock()):
                 if self._pid != pid:
-                    self.native, self._accepted = self._open(), None
+                    self.native, self.accepted = self._open(), None
                     self.native.accept(self.snapshot)
                     self._start().wait(_RELOAD_TIMEOUT)
                     self._pid = pid
         return self.native
-
-    def load(self) -> Updater:
-        """Waits for the first good snapshot, and starts the thread."""
-        with self._loading():
-            while self._accepted is None:
-                self._consider(self.native.next_candidate().wait())
-            self.native.saved().wait()
-        return self
-
-    async def load_async(self) -> Updater:
-        """``load``, for asyncio."""
-        with self._loading():
-            while self._accepted is None:
-                self._consider(await _loop.run(self.native.next_candidate()))
-            await _loop.run(self.native.saved())
-        return self
 
     def close(self) -> None:
         """``stop``, at the program's request, which may come from an exception on its way out."""
@@ -100,7 +80,8 @@ class Updater:
             self.native.close()
 
     @contextmanager
-    def _loading(self) -> Iterator[None]:
+    def loading(self) -> Iterator[None]:
+        """Surrounds the wait for the first good snapshot, and then starts the thread."""
         try:
             yield
             if not _uwsgi.is_master():
@@ -122,7 +103,7 @@ class Updater:
         try:
             while True:
                 try:
-                    self._consider(native.next_candidate().wait())
+                    self.consider(native.next_candidate().wait())
                     attempted.set()
                 except (ClosedError, ForkedClientError):
                     return
@@ -138,7 +119,7 @@ class Updater:
             with suppress(ForkedClientError):
                 native.close()
 
-    def _consider(self, candidate: _quorate.Candidate) -> None:
+    def consider(self, candidate: _quorate.Candidate) -> None:
         try:
             snapshot = self._decode(candidate)
             self._validate(snapshot)
@@ -146,14 +127,14 @@ class Updater:
             self._cause = error
             self.native.reject(f"{type(error).__name__}: {error}")
         else:
-            self._accepted, self._cause, self.snapshot = candidate, None, snapshot
+            self.accepted, self._cause, self.snapshot = candidate, None, snapshot
             self.native.accept(snapshot)
 
     def _decode(self, candidate: _quorate.Candidate) -> ConfigSnapshot:
         """Unchanged values are taken from the current snapshot."""
         current = self.native.current()
         decode: Callable[[bytes], Any] = decode_json if self.native.json else bytes
-        entries = candidate.entries(self._accepted)
+        entries = candidate.entries(self.accepted)
         values = {key: current[key] if value is None else decode(value) for key, value in entries}
         return ConfigSnapshot(values, candidate.revision)
 
@@ -206,68 +187,3 @@ class _BaseConfig:
     def rejection(self) -> ConfigRejection | None:
         """Why the newest values are not in force; ``None`` once later ones are accepted."""
         return self._updater.here().rejection()
-
-
-class Config(_BaseConfig, _Held):
-    """The keys under a prefix, kept up to date until it is closed or garbage-collected. Thread-safe."""
-
-    def changes(self) -> Stream[ConfigSnapshot]:
-        """The current snapshot, then each later one. A slow reader skips to the newest."""
-        return _Changes(self)
-
-    def close(self) -> None:
-        """Stops the updates and ends ``changes()``. Reads return the last values."""
-        self._updater.close()
-
-    _give_up = close
-
-
-class AsyncConfig(_BaseConfig, _AsyncHeld):
-    """A ``Config`` for asyncio. Reads are not awaited."""
-
-    def changes(self) -> AsyncStream[ConfigSnapshot]:
-        """See ``Config.changes``."""
-        return _AsyncChanges(self)
-
-    async def close(self) -> None:
-        """See ``Config.close``."""
-        self._updater.close()
-
-    _give_up = close
-
-
-class _Cursor:
-    """A stream's position. The core only signals a change, and two signals can lead to the same snapshot."""
-
-    def __init__(self, config: _BaseConfig) -> None:
-        self._config = config
-        self._last: ConfigSnapshot | None = None
-
-    def advance(self) -> ConfigSnapshot | None:
-        """The current snapshot, unless it was returned before."""
-        previous, self._last = self._last, self._config.snapshot()
-        return None if self._last is previous else self._last
-
-
-class _Changes(Stream[Any]):
-    def __init__(self, config: Config) -> None:
-        super().__init__(config._updater.here().changes())
-        self._cursor = _Cursor(config)
-
-    def __next__(self) -> ConfigSnapshot:
-        while True:
-            super().__next__()
-            if (snapshot := self._cursor.advance()) is not None:
-                return snapshot
-
-
-class _AsyncChanges(AsyncStream[Any]):
-    def __init__(self, config: AsyncConfig) -> None:
-        super().__init__(config._updater.here().changes())
-        self._cursor = _Cursor(config)
-
-    async def __anext__(self) -> ConfigSnapshot:
-        while True:
-            await super().__anext__()
-            if (snapshot := self._cursor.advance()) is not None:
-                return snapshot

@@ -146,25 +146,6 @@ def registration_request(
     return _quorate.RegistrationRequest(service, text, id, weight, zone, version, dict(metadata or {}), status, ttl)
 
 
-def registering(
-    core: _quorate.Core,
-    service: str,
-    address: str | int,
-    id: str | None,
-    weight: int | str,
-    zone: str,
-    version: str,
-    metadata: Mapping[str, str] | None,
-    status: InstanceStatus,
-    ttl: Duration,
-    leader: _quorate.Guard | None = None,
-    serving: _quorate.Serving | None = None,
-) -> _quorate.Operation[_quorate.Registration]:
-    """The operation of ``Client.register`` and ``Leadership.register``."""
-    request = registration_request(service, address, id, weight, zone, version, metadata, status, ttl)
-    return core.register(request, leader, serving)
-
-
 def not_given_up(failure: QuorateError, error: BaseException | None) -> None:
     """A block that ended with ``error``, if any, could not give up what it held: raises what its
     program has to know."""

@@ -15,7 +15,7 @@ from typing import Any
 from quorate import _draining, _quorate, _servers, _serving
 from quorate._base import BaseClient
 from quorate._errors import ClosedError, NotFoundError
-from quorate._handles import registering
+from quorate._handles import registration_request
 from quorate._logging import notices
 from quorate._sync import Client
 from quorate._threads import check_on_thread
@@ -143,9 +143,8 @@ class _Record:
         if listing.check and options["status"] == "up" and not self._is_healthy():
             options["status"] = "down"
         _draining.worker().poll()
-        listed = registering(
-            self._client._core, listing.service, listing.address, **options, serving=self.serving
-        ).wait()
+        request = registration_request(listing.service, listing.address, **options)
+        listed = self._client._core.register(request, None, self.serving).wait()
         if listed and listing.check:
             check_on_thread(listed.checks(listing.check_interval), self._is_healthy)
 
