@@ -3,7 +3,7 @@
 import { Finishable, LockGuard } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Ttl, type Waiting } from './native.js';
-import { known } from './options.js';
+import { known, signalOf } from './options.js';
 
 /** Blocks its waiters while it is set or held. */
 export class Barrier {
@@ -28,14 +28,12 @@ export class Barrier {
 
   /** Sets it until some program removes it. Rejects with `ConflictError` if it is held. */
   async set(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#core.setBarrier(this.name, cancel), signal);
+    await run((cancel) => this.#core.setBarrier(this.name, cancel), signalOf(options));
   }
 
   /** Removes it, and resolves to whether it was set or held. A holder loses its guard. */
   async remove(options?: Waiting): Promise<boolean> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#core.removeBarrier(this.name, cancel), signal);
+    return run((cancel) => this.#core.removeBarrier(this.name, cancel), signalOf(options));
   }
 
   /** Waits until it is neither set nor held. Rejects with `TimeoutError` after `timeoutMs`, or with

@@ -24,7 +24,7 @@ import { Config } from './config.js';
 import type { ConfigOptions } from './config.js';
 import { Election } from './election.js';
 import { fromNative } from './errors.js';
-import { closed, open, opened } from './exit.js';
+import { open, opened } from './exit.js';
 import { LockGuard } from './guards.js';
 import { Lease } from './held.js';
 import type { Keeper } from './keeper.js';
@@ -34,7 +34,7 @@ import { call, native, run } from './native.js';
 import type { Timeout, Ttl, Waiting } from './native.js';
 import { Once } from './once.js';
 import type { Run } from './once.js';
-import { callable, count, known, milliseconds } from './options.js';
+import { callable, count, known, milliseconds, signalOf } from './options.js';
 import type { Duration } from './options.js';
 import { Partitions } from './partitions.js';
 import type { PartitionsOptions } from './partitions.js';
@@ -222,8 +222,7 @@ export class Client implements AsyncDisposable {
 
   /** Waits until a server answers. No other call needs it. */
   async connected(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#core.connected(cancel), signal);
+    await run((cancel) => this.#core.connected(cancel), signalOf(options));
   }
 
   /** Whether a server is reachable, from memory. */
@@ -242,7 +241,7 @@ export class Client implements AsyncDisposable {
     // An aborted signal cancels only the wait.
     if (signal?.aborted) this.#core.close(undefined).catch(() => {});
     await run((cancel) => this.#core.close(cancel), signal);
-    closed(this);
+    open.delete(this);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -256,8 +255,7 @@ export class Client implements AsyncDisposable {
 
   /** Asks every server how it is. */
   async serverStatus(options?: Waiting): Promise<ServerStatus[]> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#core.serverStatus(cancel), signal);
+    return run((cancel) => this.#core.serverStatus(cancel), signalOf(options));
   }
 
   // Discovery
@@ -396,15 +394,13 @@ export class Client implements AsyncDisposable {
 
   /** Takes a lease of so many milliseconds, and renews it. */
   async lease(ttlMs: Duration, options?: Waiting): Promise<Lease> {
-    const { signal } = known(options, ['signal']);
-    const lease = await run((cancel) => this.#core.lease(milliseconds('ttlMs', ttlMs), cancel), signal);
+    const lease = await run((cancel) => this.#core.lease(milliseconds('ttlMs', ttlMs), cancel), signalOf(options));
     return new Lease(this.#core, lease, this.#keeper);
   }
 
   /** What is left of a lease, anybody's; `null` if there is no such lease. */
   async leaseTimeToLive(lease: LeaseLike, options?: Waiting): Promise<LeaseInfo | null> {
-    const { signal } = known(options, ['signal']);
-    return (await run((cancel) => this.#core.leaseTimeToLive(leaseId(lease), cancel), signal)) ?? null;
+    return (await run((cancel) => this.#core.leaseTimeToLive(leaseId(lease), cancel), signalOf(options))) ?? null;
   }
 
   // Queues, barriers, scheduled jobs, partitions, configuration
@@ -498,14 +494,12 @@ export class Client implements AsyncDisposable {
 
   /** If all of `when` hold, does `then`, otherwise `otherwise`, as one revision. */
   async txn(txn: Txn, options?: Waiting): Promise<TxnResult> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#core.txn(transaction(txn), cancel), signal);
+    return run((cancel) => this.#core.txn(transaction(txn), cancel), signalOf(options));
   }
 
   /** Forgets all versions older than `revision`. */
   async compact(revision: number, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#core.compact(revision, cancel), signal);
+    await run((cancel) => this.#core.compact(revision, cancel), signalOf(options));
   }
 
   /** Every change of a key, or of all keys that begin with it, in order and without gaps, from now

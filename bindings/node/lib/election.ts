@@ -5,7 +5,7 @@ import { Leadership } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
-import { callable, known } from './options.js';
+import { callable, known, signalOf } from './options.js';
 import { runTurns } from './runner.js';
 import { Stream } from './stream.js';
 import type { Bytes } from './txn.js';
@@ -68,8 +68,7 @@ export class Election {
 
   /** Who leads now; `null` if nobody does. */
   async leader(options?: Waiting): Promise<Leader | null> {
-    const { signal } = known(options, ['signal']);
-    return (await run((cancel) => this.#core.leader(this.name, cancel), signal)) ?? null;
+    return (await run((cancel) => this.#core.leader(this.name, cancel), signalOf(options))) ?? null;
   }
 
   /** The leader there is, then every new leader and every new value. */

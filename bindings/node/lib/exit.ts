@@ -19,8 +19,3 @@ export function opened(client: object): void {
   // Node restores a signal's default action when its last listener goes.
   host.on('removeListener', () => native.closeAtFatalSignals(true));
 }
-
-/** It was closed. */
-export function closed(client: object): void {
-  open.delete(client);
-}

@@ -7,7 +7,7 @@ import { causes, codeBehind, isError, isOutage, LockLostError, summary } from '.
 import { Held } from './held.js';
 import type { Keeper } from './keeper.js';
 import { type native, run, type Timeout, type Waiting } from './native.js';
-import { known } from './options.js';
+import { known, signalOf } from './options.js';
 import { type RegisterOptions, type Registration, register } from './registration.js';
 import { type Bytes, type PutOptions, type Txn, transaction, writing } from './txn.js';
 
@@ -38,8 +38,7 @@ export abstract class Fenced extends Held {
   /** Runs a transaction only if this is still held; otherwise rejects with `LockLostError`. `succeeded` is
    * the result of the transaction's own `when`. */
   async txn(txn: Txn, options?: Waiting): Promise<TxnResult> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#guard.txn(transaction(txn), cancel), signal);
+    return run((cancel) => this.#guard.txn(transaction(txn), cancel), signalOf(options));
   }
 
   /** @internal Calls a job, and gives the next turn of its lane. */
@@ -133,8 +132,7 @@ export class Leadership extends Fenced implements AsyncDisposable {
 
   /** Changes what others see of the leader. Rejects with `LockLostError`. */
   async proclaim(value: Bytes, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#leadership.proclaim(value, cancel), signal);
+    await run((cancel) => this.#leadership.proclaim(value, cancel), signalOf(options));
   }
 
   /** Registers an instance that is listed only while this leadership lasts, with the fencing token in its

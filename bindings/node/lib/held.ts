@@ -6,7 +6,7 @@ import type { LeaseInfo } from '../native/index.js';
 import type { Keeper } from './keeper.js';
 import { call, native, run } from './native.js';
 import type { Waiting } from './native.js';
-import { known } from './options.js';
+import { known, signalOf } from './options.js';
 import type { Duration } from './options.js';
 import { testing } from './testing.js';
 
@@ -165,8 +165,7 @@ export class Lease extends Held implements AsyncDisposable {
 
   /** What is left of it; `null` if it has ended. */
   async timeToLive(options?: Waiting): Promise<LeaseInfo | null> {
-    const { signal } = known(options, ['signal']);
-    return (await run((cancel) => this.#core.leaseTimeToLive(this.id, cancel), signal)) ?? null;
+    return (await run((cancel) => this.#core.leaseTimeToLive(this.id, cancel), signalOf(options))) ?? null;
   }
 
   /** For `JSON.stringify`: the id is a decimal string. */

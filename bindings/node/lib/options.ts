@@ -51,3 +51,8 @@ export function known<T extends object>(options: T | undefined, names: readonly 
   }
   return parsed as Parsed<Partial<T>>;
 }
+
+/** The signal of a call that has no other option. */
+export function signalOf(options: { signal?: AbortSignal | undefined } | undefined): AbortSignal | undefined {
+  return known(options, ['signal']).signal;
+}

@@ -6,7 +6,7 @@ import { Finishable } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, type Limited, startLimits } from './limits.js';
 import { call, type native, run, type Waiting } from './native.js';
-import { count, type Duration, known, milliseconds } from './options.js';
+import { count, type Duration, known, milliseconds, signalOf } from './options.js';
 import { addressText, INSTANCE, type RegisterOptions } from './registration.js';
 import { runTurns, type Stoppable } from './runner.js';
 import type { Bytes } from './txn.js';
@@ -75,14 +75,12 @@ export class Partitions {
 
   /** Adds partitions to a group without a count: all of them, or none. A name that exists is no error. */
   async add(names: string | Iterable<string>, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#group.add(listOf(names), cancel), signal);
+    await run((cancel) => this.#group.add(listOf(names), cancel), signalOf(options));
   }
 
   /** Removes partitions from a group without a count, and deletes their checkpoints. */
   async remove(names: string | Iterable<string>, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#group.remove(listOf(names), cancel), signal);
+    await run((cancel) => this.#group.remove(listOf(names), cancel), signalOf(options));
   }
 
   /** The name of the partition whose owner gets a pick with `key` as its `hash`. It asks no server. */
@@ -125,8 +123,7 @@ export class Partition extends Finishable {
 
   /** Stores the checkpoint for the next owner, at most 16 KiB. Rejects with `LockLostError` if the partition is lost. */
   async save(value: Bytes, options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#tenure.save(value, cancel), signal);
+    await run((cancel) => this.#tenure.save(value, cancel), signalOf(options));
   }
 
   /** Whether the function must return: a handover is requested, the run is stopped, or the partition is lost. */

@@ -7,7 +7,7 @@ import { Finishable } from './guards.js';
 import type { Keeper } from './keeper.js';
 import { type HoldLimits, type Limited, startLimits } from './limits.js';
 import { call, type native, run, type Timeout, type Waiting } from './native.js';
-import { callable, count, type Duration, known, milliseconds } from './options.js';
+import { callable, count, type Duration, known, milliseconds, signalOf } from './options.js';
 import { runTurns, type Stoppable } from './runner.js';
 import type { Bytes } from './txn.js';
 
@@ -172,14 +172,12 @@ export class Queue {
 
   /** Opens a conditional queue, whatever its conditions. Fails if the queue has none. */
   async release(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#queue.release(cancel), signal);
+    await run((cancel) => this.#queue.release(cancel), signalOf(options));
   }
 
   /** Counts the items and the waiting consumers. */
   async status(options?: Waiting): Promise<QueueStatus> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#queue.status(cancel), signal);
+    return run((cancel) => this.#queue.status(cancel), signalOf(options));
   }
 
   /** The first `limit` items that were set aside: 100 by default, at most 1,000. */
@@ -196,44 +194,37 @@ export class Queue {
 
   /** Makes a delayed item or a dead letter ready now. Resolves to whether the queue has the item. */
   async retry(id: string, options?: Waiting): Promise<boolean> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#queue.retry(id, cancel), signal);
+    return run((cancel) => this.#queue.retry(id, cancel), signalOf(options));
   }
 
   /** Deletes an item in any state. Resolves to whether the queue had it. */
   async remove(id: string, options?: Waiting): Promise<boolean> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#queue.remove(id, cancel), signal);
+    return run((cancel) => this.#queue.remove(id, cancel), signalOf(options));
   }
 
   /** Delivers no item until `resume`. Puts and running jobs go on. */
   async pause(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#queue.pause(cancel), signal);
+    await run((cancel) => this.#queue.pause(cancel), signalOf(options));
   }
 
   /** Ends a pause. */
   async resume(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#queue.resume(cancel), signal);
+    await run((cancel) => this.#queue.resume(cancel), signalOf(options));
   }
 
   /** Returns the items that were set aside to the queue, with new delivery counts. Resolves to their number. */
   async requeueDeadLetters(options?: Waiting): Promise<number> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#queue.requeueDeadLetters(cancel), signal);
+    return run((cancel) => this.#queue.requeueDeadLetters(cancel), signalOf(options));
   }
 
   /** Deletes the items that are ready, delayed or set aside. Resolves to their number. */
   async purge(options?: Waiting): Promise<number> {
-    const { signal } = known(options, ['signal']);
-    return run((cancel) => this.#queue.purge(cancel), signal);
+    return run((cancel) => this.#queue.purge(cancel), signalOf(options));
   }
 
   /** Allows new settings. Items stay, and a closed queue stays closed. */
   async reset(options?: Waiting): Promise<void> {
-    const { signal } = known(options, ['signal']);
-    await run((cancel) => this.#queue.reset(cancel), signal);
+    await run((cancel) => this.#queue.reset(cancel), signalOf(options));
   }
 }
 
