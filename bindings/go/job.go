@@ -152,6 +152,11 @@ func jobCode(err error) C.int32_t {
 }
 
 // errorText describes an error of the program without a NUL. Sprint survives a panic in its method.
-func errorText(err error) string { return strings.ReplaceAll(fmt.Sprint(err), "\x00", "\uFFFD") }
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return strings.ReplaceAll(fmt.Sprint(err), "\x00", "\uFFFD")
+}
 
 func nilJob() error { return newError(ErrInvalidArgument, "the job is nil", "pass a function") }

@@ -134,10 +134,3 @@ func stopWith[P any](s *supervision, user *handle[P]) {
 		runtime.AddCleanup(user, (*supervision).stop, s)
 	}
 }
-
-// stopAfter stops the supervision of one guard when that is released or unreachable. A loss is too
-// early: the library keeps a lost run renewed while its job is healthy.
-func stopAfter[P any](s *supervision, h *holding, held *handle[P]) {
-	h.afterRelease = s.stop
-	stopWith(s, held)
-}

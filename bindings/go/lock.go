@@ -54,7 +54,10 @@ func (c *Client) acquireLimited(ctx context.Context, options HoldOptions, reques
 		limits.stop()
 		return nil, err
 	}
-	stopAfter(limits, g.holding, g.handle)
+	// The supervision ends when the guard is released or unreachable. A loss is too early: the library keeps a lost
+	// run renewed while its job is healthy.
+	g.afterRelease = limits.stop
+	stopWith(limits, g.handle)
 	return g, nil
 }
 

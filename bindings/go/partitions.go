@@ -106,14 +106,10 @@ func (g *Partitions) Remove(ctx context.Context, names ...string) error {
 // XXH3-64 modulo the count, or the key itself in a group of names.
 func (g *Partitions) PartitionOf(key string) (string, error) {
 	var name *C.quorate_text_t
-	defer C.quorate_text_free(&name)
 	err := invoke(func(k *call) C.quorate_code_t {
 		return C.quorate_partition_of(g.handle.in(k), k.key(key), size(key), &name, k.err)
 	})
-	if err != nil {
-		return "", err
-	}
-	return goString(name.text, name.size), nil
+	return takeText(name), err
 }
 
 // Run joins the group as one worker, and calls job for each partition that it owns, through any

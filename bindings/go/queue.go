@@ -235,10 +235,7 @@ type ReleaseOptions struct {
 // [ErrInvalidArgument] the claim is still held.
 func (c *Claim) ReleaseWith(ctx context.Context, options *ReleaseOptions) error {
 	o := orZero(options)
-	var lastError string
-	if o.Err != nil {
-		lastError = errorText(o.Err)
-	}
+	lastError := errorText(o.Err)
 	return c.release(ctx, func(k *call) C.quorate_code_t {
 		delay := C.int64_t(C.QUORATE_UNSET)
 		k.setOptional(&delay, "Delay", o.Delay)
@@ -248,10 +245,7 @@ func (c *Claim) ReleaseWith(ctx context.Context, options *ReleaseOptions) error 
 
 // Reject sets the item aside as a dead letter now, because no retry can help.
 func (c *Claim) Reject(ctx context.Context, cause error) error {
-	var lastError string
-	if cause != nil {
-		lastError = errorText(cause)
-	}
+	lastError := errorText(cause)
 	return c.release(ctx, func(k *call) C.quorate_code_t {
 		return C.quorate_claim_reject(c.handle.in(k), k.optionalText(lastError), k.timeout, k.cancel, k.err)
 	})
