@@ -96,13 +96,12 @@ public final class Election {
 
   JobLoop<Leadership> loop(Supplier<Bytes> value) {
     return new JobLoop<>(
-        () ->
-            HoldLimits.apply(
-                limits,
-                client,
-                limited ->
-                    limited.runAsLeader(
-                        name, Bytes.array(value.get(), "value"), Native.nanosOrNull(ttl))),
+        HoldLimits.limit(
+            limits,
+            client,
+            limited ->
+                limited.runAsLeader(
+                    name, Bytes.array(value.get(), "value"), Native.nanosOrNull(ttl))),
         granted -> new Leadership(client, granted),
         cancelled);
   }
@@ -141,16 +140,15 @@ public final class Election {
 
   Pending<Leadership> campaignOp(Supplier<Bytes> value) {
     return Pending.of(
-        () ->
-            HoldLimits.apply(
-                limits,
-                client,
-                limited ->
-                    limited.campaign(
-                        name,
-                        Bytes.array(value.get(), "value"),
-                        Native.nanosOrNull(ttl),
-                        Native.nanosOrNull(timeout))),
+        HoldLimits.limit(
+            limits,
+            client,
+            limited ->
+                limited.campaign(
+                    name,
+                    Bytes.array(value.get(), "value"),
+                    Native.nanosOrNull(ttl),
+                    Native.nanosOrNull(timeout))),
         granted -> new Leadership(client, granted));
   }
 

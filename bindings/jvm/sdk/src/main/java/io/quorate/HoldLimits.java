@@ -55,19 +55,20 @@ public final class HoldLimits {
     return this;
   }
 
-  /** Starts an acquisition under {@code limits}. Its health checks end with its guards. */
-  static <T> T apply(@Nullable HoldLimits limits, RawClient client, Acquisition<T> acquisition)
+  /** The call that starts an acquisition. Its health checks end with its guards. */
+  static <T> Native.Call<T> limit(
+      @Nullable HoldLimits limits, RawClient client, Acquisition<T> acquisition) {
+    return () -> limits == null ? acquisition.start(client) : limits.start(client, acquisition);
+  }
+
+  private <T> T start(RawClient client, Acquisition<T> acquisition)
       throws NativeException, CharacterCodingException {
-    if (limits == null) {
-      return acquisition.start(client);
-    }
-    RawLimited limited =
-        client.limited(Native.nanosOrNull(limits.maxHold), Native.nanosOrNull(limits.interval));
+    RawLimited limited = client.limited(Native.nanosOrNull(maxHold), Native.nanosOrNull(interval));
     try (RawClient handle = limited.getClient()) {
       if (limited.getChecks() != null) {
         HealthChecks.serve(
             new EventStream<>(limited.getChecks(), Value.Check.class::cast),
-            requireNonNull(limits.healthy),
+            requireNonNull(healthy),
             failure -> Logs.notice("the health check of a guard threw an exception", failure));
       }
       return acquisition.start(handle);

@@ -95,28 +95,26 @@ public final class LockRequest {
     Long ttl = Native.nanosOrNull(this.ttl);
     Long timeout = Native.nanosOrNull(this.timeout);
     return Pending.of(
-        () ->
-            HoldLimits.apply(
-                limits,
-                client,
-                limited ->
-                    limit == null
-                        ? limited.lock(name, shared, ttl, timeout)
-                        : limited.semaphore(name, limit, ttl, timeout)),
+        HoldLimits.limit(
+            limits,
+            client,
+            limited ->
+                limit == null
+                    ? limited.lock(name, shared, ttl, timeout)
+                    : limited.semaphore(name, limit, ttl, timeout)),
         granted -> new LockGuard(client, granted));
   }
 
   Pending<LockGuard> tryAcquireOp() {
     Long ttl = Native.nanosOrNull(this.ttl);
     return Pending.of(
-        () ->
-            HoldLimits.apply(
-                limits,
-                client,
-                limited ->
-                    limit == null
-                        ? limited.tryLock(name, shared, ttl)
-                        : limited.trySemaphore(name, limit, ttl)),
+        HoldLimits.limit(
+            limits,
+            client,
+            limited ->
+                limit == null
+                    ? limited.tryLock(name, shared, ttl)
+                    : limited.trySemaphore(name, limit, ttl)),
         granted -> new LockGuard(client, granted));
   }
 }

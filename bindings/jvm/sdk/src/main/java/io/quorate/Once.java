@@ -76,17 +76,16 @@ public final class Once {
 
   Pending<Optional<Run>> acquireOp() {
     return Pending.optional(
-        () ->
-            HoldLimits.apply(
-                limits,
-                client,
-                limited ->
-                    limited.once(
-                        name,
-                        scheduled.getEpochSecond(),
-                        scheduled.getNano(),
-                        Native.nanosOrNull(ttl),
-                        Native.nanosOrNull(timeout))),
+        HoldLimits.limit(
+            limits,
+            client,
+            limited ->
+                limited.once(
+                    name,
+                    scheduled.getEpochSecond(),
+                    scheduled.getNano(),
+                    Native.nanosOrNull(ttl),
+                    Native.nanosOrNull(timeout))),
         granted -> new Run(client, granted));
   }
 

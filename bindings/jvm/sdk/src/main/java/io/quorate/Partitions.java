@@ -141,7 +141,7 @@ public final class Partitions {
 
   JobLoop<Partition> loop() {
     return new JobLoop<>(
-        () -> HoldLimits.apply(limits, client, limited -> limited.runPartitions(raw())),
+        HoldLimits.limit(limits, client, limited -> limited.runPartitions(raw())),
         granted -> new Partition(client, granted),
         stopped);
   }

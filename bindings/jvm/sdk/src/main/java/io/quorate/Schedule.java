@@ -128,7 +128,7 @@ public final class Schedule {
 
   JobLoop<ScheduledRun> loop() {
     return new JobLoop<>(
-        () -> HoldLimits.apply(limits, client, limited -> limited.runSchedule(raw())),
+        HoldLimits.limit(limits, client, limited -> limited.runSchedule(raw())),
         granted -> new ScheduledRun(client, granted),
         stopped);
   }

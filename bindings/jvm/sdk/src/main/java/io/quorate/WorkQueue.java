@@ -6,7 +6,6 @@ import io.quorate.internal.RawQueue;
 import io.quorate.internal.Value;
 import java.time.Duration;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
@@ -41,18 +40,17 @@ public final class WorkQueue {
     this.name = name;
     raw =
         Native.call(
-            () ->
-                HoldLimits.apply(
-                    options.limits,
-                    client,
-                    limited ->
-                        limited.queue(
-                            name,
-                            Native.nanosOrNull(options.ttl),
-                            options.maxDeliveries,
-                            options.opensAtSize,
-                            options.opensOnItem,
-                            options.opensOnRelease)));
+            HoldLimits.limit(
+                options.limits,
+                client,
+                limited ->
+                    limited.queue(
+                        name,
+                        Native.nanosOrNull(options.ttl),
+                        options.maxDeliveries,
+                        options.opensAtSize,
+                        options.opensOnItem,
+                        options.opensOnRelease)));
   }
 
   /** The queue's name. */
@@ -268,16 +266,12 @@ public final class WorkQueue {
 
   /** The first {@code limit} items that were set aside; at most 1000. */
   public List<QueueItem> deadLetters(int limit) {
-    return deadLettersOp(limit).await();
+    return items(ItemState.DEAD, limit);
   }
 
   /** The asynchronous form of {@link #deadLetters(int)}. */
   public CompletableFuture<List<QueueItem>> deadLettersAsync(int limit) {
-    return deadLettersOp(limit).future();
-  }
-
-  Pending<List<QueueItem>> deadLettersOp(int limit) {
-    return itemsOp(ItemState.DEAD, limit);
+    return itemsAsync(ItemState.DEAD, limit);
   }
 
   /** The first {@code limit} items in a state; at most 1000. */
@@ -292,7 +286,7 @@ public final class WorkQueue {
 
   Pending<List<QueueItem>> itemsOp(ItemState state, int limit) {
     return Pending.of(
-        () -> raw.items(state.name().toLowerCase(Locale.ROOT), limit),
+        () -> raw.items(Names.of(state), limit),
         value -> ((Value.Items) value).getItems().stream().map(QueueItem::from).toList());
   }
 

@@ -29,7 +29,7 @@ public suspend fun WorkQueue.awaitStatus(): QueueStatus = statusOp().suspending(
 /** The suspending form of [WorkQueue.deadLetters]. */
 public suspend fun WorkQueue.awaitDeadLetters(
     limit: Int = WorkQueue.DEAD_LETTERS
-): List<QueueItem> = deadLettersOp(limit).suspending()
+): List<QueueItem> = awaitItems(ItemState.DEAD, limit)
 
 /** The suspending form of [WorkQueue.requeueDeadLetters]. */
 public suspend fun WorkQueue.awaitRequeueDeadLetters(): Long = requeueDeadLettersOp().suspending()
