@@ -112,7 +112,6 @@ final class ConfigRefresher implements SmartLifecycle {
               states.put(
                   location, () -> inUse ? config.freshness().state().toString() : "rejected");
             }
-            return location;
           } finally {
             states.put(location, () -> "unavailable");
           }
@@ -139,7 +138,6 @@ final class ConfigRefresher implements SmartLifecycle {
                         ? "rejected"
                         : config.freshness().state().toString());
             changes.forEach(accepted -> lastGood.saveImport(client, location));
-            return location;
           } finally {
             states.put(location, () -> "unavailable");
           }

@@ -22,8 +22,16 @@ final class HeaderAccess {
     return (List<String>) ReflectionUtils.invokeMethod(GET, headers, name);
   }
 
-  static void remove(HttpHeaders headers, String name) {
-    ReflectionUtils.invokeMethod(REMOVE, headers, name);
+  /** Applies the headers that the SDK sets on a request. An empty value removes its header. */
+  static void apply(HttpHeaders headers, Map<String, String> changes) {
+    changes.forEach(
+        (name, value) -> {
+          if (value.isEmpty()) {
+            ReflectionUtils.invokeMethod(REMOVE, headers, name);
+          } else {
+            headers.set(name, value);
+          }
+        });
   }
 
   static HttpHeaders copyOf(HttpHeaders headers) {

@@ -20,17 +20,10 @@ import reactor.core.publisher.Mono;
  * The balancer of one service for Spring Cloud's other clients, such as its gateway. They send the
  * request themselves, and {@link PickReporter} learns how it ended.
  */
-final class PickLoadBalancer implements ReactorServiceInstanceLoadBalancer {
+record PickLoadBalancer(Exchanges exchanges, String service)
+    implements ReactorServiceInstanceLoadBalancer {
   /** Spring Cloud reports neither a cancelled request nor a bare {@code choose}. */
   private static final Cleaner UNREPORTED = Cleaner.create(new DaemonThreads("quorate-cleaner"));
-
-  private final Exchanges exchanges;
-  private final String service;
-
-  PickLoadBalancer(Exchanges exchanges, String service) {
-    this.exchanges = exchanges;
-    this.service = service;
-  }
 
   @Override
   @SuppressWarnings("rawtypes") // As in the interface.

@@ -40,7 +40,7 @@ final class PickedInstance extends QuorateServiceInstance {
 
   /** Sets the caller's name, the baggage and the trace. */
   void setHeaders(HttpHeaders headers) {
-    HeaderChanges.apply(headers, attempt.headers());
+    HeaderAccess.apply(headers, attempt.headers());
   }
 
   /** Reports the head of a response. */

@@ -7,12 +7,7 @@ import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 
 /** Spring Cloud's blocking discovery. After the first lookup, instances come from memory. */
-final class QuorateDiscoveryClient implements DiscoveryClient {
-  private final QuorateClient client;
-
-  QuorateDiscoveryClient(QuorateClient client) {
-    this.client = client;
-  }
+record QuorateDiscoveryClient(QuorateClient client) implements DiscoveryClient {
 
   /** The names of the services that have instances. */
   static List<String> names(List<ServiceSummary> services) {

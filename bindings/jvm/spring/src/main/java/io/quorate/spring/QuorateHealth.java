@@ -11,19 +11,10 @@ import java.util.Map;
  * without the servers, and {@code DOWN} would make an orchestrator restart all applications at
  * once.
  */
-final class QuorateHealth {
+record QuorateHealth(
+    QuorateClient client, QuorateRegistration registration, ConfigRefresher refresher) {
   /** Below the second that Kubernetes gives a probe by default. */
   private static final long TIMEOUT_MS = 500;
-
-  private final QuorateClient client;
-  private final QuorateRegistration registration;
-  private final ConfigRefresher refresher;
-
-  QuorateHealth(QuorateClient client, QuorateRegistration registration, ConfigRefresher refresher) {
-    this.client = client;
-    this.registration = registration;
-    this.refresher = refresher;
-  }
 
   /** The code of one of Boot's statuses, and the details. */
   record Report(String status, Map<String, Object> details) {}

@@ -7,12 +7,7 @@ import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
 
 /** The reactive form of {@link QuorateDiscoveryClient}. */
-final class QuorateReactiveDiscoveryClient implements ReactiveDiscoveryClient {
-  private final QuorateClient client;
-
-  QuorateReactiveDiscoveryClient(QuorateClient client) {
-    this.client = client;
-  }
+record QuorateReactiveDiscoveryClient(QuorateClient client) implements ReactiveDiscoveryClient {
 
   @Override
   public String description() {

@@ -240,7 +240,6 @@ public final class QuorateRegistration
                 properties.registration().healthInterval());
           }
           sent = next;
-          return registered;
         });
   }
 

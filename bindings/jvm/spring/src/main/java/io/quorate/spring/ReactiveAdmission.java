@@ -25,18 +25,11 @@ import reactor.core.publisher.Mono;
 /**
  * Admits and reports the requests of a WebFlux application, and puts their {@link CallContext} into
  * Reactor's. Unlike a {@code WebFilter}, it runs before the tracer reads an outsider's baggage.
+ *
+ * <p>The actuator's separate server inherits this bean, so requests to its port are passed on.
  */
-final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
-  private final Provider<ServerHttpRequest> provider;
-  private final String basePath;
-  private final int managementPort;
-
-  /** The actuator's separate server inherits this bean, so requests to its port are passed on. */
-  ReactiveAdmission(Provider<ServerHttpRequest> provider, String basePath, int managementPort) {
-    this.provider = provider;
-    this.basePath = basePath;
-    this.managementPort = managementPort;
-  }
+record ReactiveAdmission(Provider<ServerHttpRequest> provider, String basePath, int managementPort)
+    implements HttpHandlerDecoratorFactory {
 
   @Override
   public HttpHandler apply(HttpHandler next) {
@@ -74,7 +67,7 @@ final class ReactiveAdmission implements HttpHandlerDecoratorFactory {
     ServerHttpRequest rewritten =
         request
             .mutate()
-            .headers(headers -> HeaderChanges.apply(headers, incoming.headers()))
+            .headers(headers -> HeaderAccess.apply(headers, incoming.headers()))
             .build();
     Mono<Void> handled =
         Mono.defer(() -> next.handle(rewritten, marking(response, incoming, served)))

@@ -21,18 +21,11 @@ import reactor.core.publisher.Flux;
 import reactor.core.publisher.Mono;
 
 /** Sends the requests of a {@code @LoadBalanced} {@code WebClient}. */
-final class ReactiveInterceptor implements LoadBalancedExchangeFilterFunction {
+record ReactiveInterceptor(
+    Exchanges exchanges, List<LoadBalancerClientRequestTransformer> transformers)
+    implements LoadBalancedExchangeFilterFunction {
   /** How long the body of a response that is retried may take, before its connection is closed. */
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(1);
-
-  private final Exchanges exchanges;
-  private final List<LoadBalancerClientRequestTransformer> transformers;
-
-  ReactiveInterceptor(
-      Exchanges exchanges, List<LoadBalancerClientRequestTransformer> transformers) {
-    this.exchanges = exchanges;
-    this.transformers = transformers;
-  }
 
   @Override
   public Mono<ClientResponse> filter(ClientRequest request, ExchangeFunction next) {

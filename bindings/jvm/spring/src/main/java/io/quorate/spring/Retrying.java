@@ -1,9 +1,7 @@
 package io.quorate.spring;
 
 import io.quorate.QuorateException;
-import java.util.Optional;
 import java.util.function.Predicate;
-import java.util.function.Supplier;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
@@ -15,28 +13,28 @@ final class Retrying {
 
   private Retrying() {}
 
-  /** The result; empty after an interrupt, or after an error that is final, which is logged. */
-  static <T> Optional<T> untilDone(String action, Supplier<T> step) {
-    return untilDone(action, QuorateException::retryable, step);
+  /** Also returns after an interrupt, and after an error that is final, which is logged. */
+  static void untilDone(String action, Runnable step) {
+    untilDone(action, QuorateException::retryable, step);
   }
 
   /** The same, for the errors that may pass. */
-  static <T> Optional<T> untilDone(
-      String action, Predicate<QuorateException> mayPass, Supplier<T> step) {
+  static void untilDone(String action, Predicate<QuorateException> mayPass, Runnable step) {
     for (long pause = MIN_PAUSE_MS; ; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
       try {
-        return Optional.of(step.get());
+        step.run();
+        return;
       } catch (QuorateException failure) {
         if (!mayPass.test(failure) && !Thread.currentThread().isInterrupted()) {
           LOG.error("cannot {}: {}", action, failure.getMessage());
-          return Optional.empty();
+          return;
         }
       }
       try {
         Thread.sleep(pause);
       } catch (InterruptedException stopped) {
         Thread.currentThread().interrupt();
-        return Optional.empty();
+        return;
       }
     }
   }
