@@ -4,6 +4,9 @@
 package io.quorate
 
 import java.time.Duration
+import kotlin.coroutines.CoroutineContext
+import kotlin.coroutines.EmptyCoroutineContext
+import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.SupervisorJob
@@ -16,15 +19,27 @@ import kotlinx.coroutines.future.await
 import kotlinx.coroutines.withContext
 
 /** Runs each job as a coroutine, and returns only when all their guards are ended. */
-private suspend fun <G : Guard> runJobs(loop: JobLoop<G>, job: suspend (G) -> Unit) {
+private suspend fun <G : Guard> runJobs(
+    loop: JobLoop<G>,
+    job: suspend (G) -> Unit,
+    contextOf: (G) -> CoroutineContext = { EmptyCoroutineContext },
+) {
   currentCoroutineContext().ensureActive()
   // A parent would wait for abandoned jobs.
   val jobs = CoroutineScope(currentCoroutineContext() + SupervisorJob())
   val ended =
       loop.start { guard, lost ->
-        val child = jobs.async { job(guard) }
+        var hasReturned = false
+        val child =
+            jobs.async(contextOf(guard)) {
+              job(guard)
+              hasReturned = true
+            }
         lost.thenRun { child.cancel() }
-        child.asCompletableFuture()
+        // A cancelled coroutine ends as cancelled, even if its job has returned.
+        child.asCompletableFuture().exceptionally { cause ->
+          if (!hasReturned || cause !is CancellationException) throw cause
+        }
       }
   try {
     // A copy, because a cancelled `await` cancels its future.
@@ -59,10 +74,7 @@ public suspend fun Election.awaitRunAsLeader(
 public suspend fun WorkQueue.awaitRunWorker(
     options: WorkerOptions = WorkerOptions(),
     job: suspend (Claim) -> Unit,
-): Unit =
-    runJobs(loop(options)) { claim ->
-      withContext(claim.context().asContextElement()) { job(claim) }
-    }
+): Unit = runJobs(loop(options), job) { claim -> claim.context().asContextElement() }
 
 /**
  * The suspending form of [Schedule.run]. Losing a run cancels its [job]. Cancelling this cancels

@@ -132,6 +132,19 @@ class CoroutinesTest {
   }
 
   @Test
+  fun `a job that returns after a loss has succeeded`(): Unit = runBlocking {
+    val queue = client.queue(name)
+    queue.awaitPut("item")
+    queue.awaitRunWorker { claim ->
+      queue.stop()
+      client.deleteAsync(claim.key())
+      runCatching { awaitCancellation() }
+    }
+    val status = queue.awaitStatus()
+    assertEquals(listOf(0L, 0L), listOf(status.ready(), status.delayed()))
+  }
+
+  @Test
   fun `cancelling a schedule leaves the time in hand to other replicas`(): Unit = runBlocking {
     val started = CompletableDeferred<ScheduledRun>()
     val replica = launch {
