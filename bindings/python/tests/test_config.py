@@ -94,6 +94,22 @@ def test_the_thread_ends_with_the_last_reference(client, name):
     thread.join()
 
 
+def test_next_returns_a_snapshot(server, client, name):
+    client.put(f"{name}/key", "value")
+    with client.config(name) as config:
+        changes = config.changes()
+        assert changes.next(10) == {"key": b"value"}
+        with pytest.raises(quorate.QuorateTimeoutError):
+            changes.next(0.01)
+    assert changes.next() is None
+
+    async def first():
+        async with AsyncClient(server.client) as other, await other.config(name) as config:
+            return await config.changes().next(10)
+
+    assert asyncio.run(first()) == {"key": b"value"}
+
+
 def test_updates_outlast_the_event_loop(server, client, name):
     other = AsyncClient(server.client)
 

@@ -9,6 +9,7 @@ from quorate._async_held import _AsyncHeld
 from quorate._config import Updater, _BaseConfig
 from quorate._snapshot import ConfigSnapshot
 from quorate._tasks import AsyncStream
+from quorate._values import Duration
 
 
 async def load(updater: Updater) -> AsyncConfig:
@@ -45,9 +46,9 @@ class _AsyncChanges(AsyncStream[Any]):
         self._config = config
         self._last: ConfigSnapshot | None = None
 
-    async def __anext__(self) -> ConfigSnapshot:
-        while True:
-            await super().__anext__()
+    async def next(self, timeout: Duration | None = None) -> ConfigSnapshot | None:
+        while await super().next(timeout) is not None:
             previous, self._last = self._last, self._config.snapshot()
             if self._last is not previous:
                 return self._last
+        return None
