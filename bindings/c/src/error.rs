@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use bumpalo::Bump;
 use quorate::{Error, ErrorCode};
-use quorate_bridge::{Failure, defect};
+use quorate_bridge::defect;
 
 use crate::memory;
 use crate::thread_cancellation::Deferred;
@@ -109,13 +109,12 @@ pub struct quorate_error_t {
 
 /// The error as C reads it.
 pub(crate) fn read(memory: &Bump, error: &Error) -> quorate_error_t {
-    let failure = Failure::from(error);
     quorate_error_t {
         code: error.code().into(),
-        retryable: failure.retryable,
-        message: memory::text(memory, &failure.message),
-        name: memory::text(memory, failure.name),
-        next_step: memory::text(memory, failure.next_step),
+        retryable: error.is_retryable(),
+        message: memory::text(memory, error.message()),
+        name: memory::text(memory, error.code().name()),
+        next_step: memory::text(memory, error.code().next_step()),
     }
 }
 

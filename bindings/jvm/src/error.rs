@@ -1,7 +1,6 @@
 //! Errors as one record, from which Java builds its exceptions.
 
 use quorate::{Error, ErrorCode, Refusal};
-use quorate_bridge::Failure;
 
 use crate::arguments::nanos;
 
@@ -22,13 +21,13 @@ pub(crate) struct RawFailure {
 
 impl From<Error> for RawFailure {
     fn from(error: Error) -> Self {
-        let failure = Failure::from(&error);
+        let code = error.code();
         Self {
-            code: failure.name.to_owned(),
-            number: failure.code.into(),
-            message: failure.message,
-            retryable: failure.retryable,
-            next_step: failure.next_step.to_owned(),
+            code: code.name().to_owned(),
+            number: code.number().into(),
+            message: error.message().to_owned(),
+            retryable: error.is_retryable(),
+            next_step: code.next_step().to_owned(),
             retry_after: None,
             refused: None,
         }

@@ -118,20 +118,20 @@ pub(crate) fn outcome(name: &str, retry_after: Option<Duration>) -> Result<Outco
 #[napi]
 pub fn parse_milliseconds(name: String, text: String) -> Result<f64> {
     let parse = |text: &str| input::duration(text, Some(Duration::from_millis(1)));
-    let time = input::named(&name, &text, parse).map_err(|error| raise(&error))?;
+    let time = input::named(&name, &text, parse).map_err(raise)?;
     Ok(time.as_nanos() as f64 / 1e6)
 }
 
 /// Parses the text of the option `name` as a whole number.
 #[napi]
 pub fn parse_count(name: String, text: String) -> Result<u32> {
-    input::named(&name, &text, input::count).map_err(|error| raise(&error))
+    input::named(&name, &text, input::count).map_err(raise)
 }
 
 /// Parses the text of the option `name` as a boolean.
 #[napi]
 pub fn parse_boolean(name: String, text: String) -> Result<bool> {
-    input::named(&name, &text, input::boolean).map_err(|error| raise(&error))
+    input::named(&name, &text, input::boolean).map_err(raise)
 }
 
 /// An address without the padding or the URL's parts that `register` also accepts.

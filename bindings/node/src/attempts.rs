@@ -58,7 +58,7 @@ impl Attempts {
     /// An instance that has not failed the request, unless there is no other.
     #[napi]
     pub fn pick(&mut self) -> Result<f64> {
-        let pick = self.attempts.pick().map_err(|error| raise(&error))?;
+        let pick = self.attempts.pick().map_err(raise)?;
         Ok(self.picker.note(pick))
     }
 

@@ -12,7 +12,6 @@ use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::config::{self, ConfigSnapshot};
-use quorate_bridge::Failure;
 
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
 use crate::errors::Result;
@@ -167,13 +166,13 @@ impl Config {
     #[napi]
     pub fn freshness(&self) -> ConfigState {
         let freshness = self.config.freshness();
-        let failure = freshness.error.as_ref().map(Failure::from);
+
         ConfigState {
             state: freshness.state.name(),
             age_ms: milliseconds(freshness.age),
-            error: failure.map(|failure| ConfigFailure {
-                code: failure.name,
-                message: failure.message,
+            error: freshness.error.map(|error| ConfigFailure {
+                code: error.code().name(),
+                message: error.message().to_owned(),
             }),
         }
     }

@@ -204,7 +204,7 @@ impl Deliveries {
             Error,
         >,
     ) -> Result<PromiseRaw<'env, V>> {
-        let work = work.map_err(|error| raise(&error))?;
+        let work = work.map_err(raise)?;
         self.start(env, Pending::KeepsAlive, cancel, work)
     }
 
@@ -215,7 +215,7 @@ impl Deliveries {
             let Some(waiting) = self.take(env, ticket) else {
                 continue;
             };
-            let answer = answer.map_err(|error| raise(&error));
+            let answer = answer.map_err(raise);
             settle(env, waiting.deferred, answer);
         }
         logs::deliver(env, self);
@@ -226,7 +226,7 @@ impl Deliveries {
         if let Some(waiting) = self.take(env, ticket) {
             waiting.task.abort();
             let cancelled = Error::new(ErrorCode::Cancelled, "the call was cancelled");
-            settle(env, waiting.deferred, Err(raise(&cancelled)));
+            settle(env, waiting.deferred, Err(raise(cancelled)));
         }
     }
 
@@ -290,7 +290,7 @@ fn settle(env: &Env, deferred: sys::napi_deferred, answer: std::result::Result<C
     unsafe {
         sys::napi_open_handle_scope(env.raw(), &mut scope);
         let value = AssertUnwindSafe(|| answer.and_then(|convert| convert(env)));
-        match catch_unwind(value).unwrap_or_else(|panic| Err(raise(&defect(panic)))) {
+        match catch_unwind(value).unwrap_or_else(|panic| Err(raise(defect(panic)))) {
             Ok(value) => sys::napi_resolve_deferred(env.raw(), deferred, value),
             Err(error) => {
                 let error = JsError::from(error).into_value(env.raw());

@@ -2,7 +2,6 @@
 
 use napi_derive::napi;
 use quorate::{Error, ErrorCode};
-use quorate_bridge::Failure;
 
 /// What a JavaScript error carries as its `code`.
 pub struct Code(&'static str);
@@ -18,20 +17,19 @@ pub(crate) type Raised = napi::Error<Code>;
 pub(crate) type Result<T> = std::result::Result<T, Raised>;
 
 /// The JavaScript error for an error.
-pub(crate) fn raise(error: &Error) -> Raised {
-    let failure = Failure::from(error);
-    napi::Error::new(Code(failure.name), failure.message)
+pub(crate) fn raise(error: Error) -> Raised {
+    napi::Error::new(Code(error.code().name()), error.message())
 }
 
 /// An `InvalidArgumentError`.
 pub(crate) fn invalid(message: impl Into<String>) -> Raised {
-    raise(&Error::new(ErrorCode::InvalidArgument, message))
+    raise(Error::new(ErrorCode::InvalidArgument, message))
 }
 
 /// The engine refused something that it never should, except while it ends.
 pub(crate) fn of_node(error: napi::Error) -> Raised {
     let message = format!("Node-API: {error}");
-    raise(&Error::new(ErrorCode::Internal, message))
+    raise(Error::new(ErrorCode::Internal, message))
 }
 
 /// One of the stable codes.

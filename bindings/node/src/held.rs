@@ -15,7 +15,7 @@ macro_rules! held {
             /// Whether it is lost.
             #[napi]
             pub fn is_lost(&self) -> Result<bool> {
-                self.$($holding).+.is_lost().map_err(|error| raise(&error))
+                self.$($holding).+.is_lost().map_err(raise)
             }
 
             /// `true` when it is lost; `false` when the time is up or it was given up.
@@ -53,6 +53,6 @@ pub(crate) fn loss<T: Send + Sync + 'static>(
     timeout_ms: Option<f64>,
 ) -> Result<impl Future<Output = std::result::Result<bool, Error>> + Send + use<T>> {
     let timeout = timeout_ms.map(milliseconds).transpose()?;
-    let lost = holding.wait_lost(timeout).map_err(|error| raise(&error))?;
+    let lost = holding.wait_lost(timeout).map_err(raise)?;
     Ok(async move { Ok(lost.await) })
 }

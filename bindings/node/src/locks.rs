@@ -31,7 +31,7 @@ held!(Guard, guard.holding, unlock: LockGuard::unlock);
 
 impl Guard {
     pub(crate) fn new(env: &Env, guard: quorate_bridge::Guard) -> Result<Self> {
-        let fence = guard.fence().map_err(|error| raise(&error))?.clone();
+        let fence = guard.fence().map_err(raise)?.clone();
         fence.set_collectable();
         let deliveries = Deliveries::of(env)?;
         Ok(Self {
@@ -154,7 +154,7 @@ impl Guard {
     #[napi]
     pub fn set_delay(&self, delay_ms: f64) -> Result<()> {
         let delay = milliseconds(delay_ms)?;
-        self.fence.set_delay(delay).map_err(|error| raise(&error))
+        self.fence.set_delay(delay).map_err(raise)
     }
 
     /// A claim's release sets its item aside.

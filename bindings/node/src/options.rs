@@ -194,7 +194,7 @@ impl InstanceDescription {
             registration = registration.metadata(key, value.0);
         }
         if let Some(status) = self.status {
-            registration = registration.status(status.parse().map_err(|error| raise(&error))?);
+            registration = registration.status(status.parse().map_err(raise)?);
         }
         if let Some(ttl) = self.ttl_ms {
             registration = registration.ttl(milliseconds(ttl)?);
@@ -214,10 +214,10 @@ impl InstanceDescription {
         instance.version = self.version.map(|version| version.0).unwrap_or_default();
         instance.metadata = texts(self.metadata.unwrap_or_default());
         if let Some(status) = self.status {
-            instance.status = status.parse().map_err(|error| raise(&error))?;
+            instance.status = status.parse().map_err(raise)?;
         }
         if let Some(ttl) = self.ttl_ms {
-            instance.ttl = Ttl::from_duration(milliseconds(ttl)?).map_err(|error| raise(&error))?;
+            instance.ttl = Ttl::from_duration(milliseconds(ttl)?).map_err(raise)?;
         }
         Ok(instance)
     }

@@ -62,7 +62,7 @@ impl Partitions {
     }
 
     fn checked(group: partitions::Partitions) -> Result<Self> {
-        group.check().map_err(|error| raise(&error))?;
+        group.check().map_err(raise)?;
         Ok(Self(group))
     }
 }

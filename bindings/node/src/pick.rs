@@ -274,7 +274,7 @@ impl Picker {
                 exclude_ids: &ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>(),
             }),
         };
-        let picked = picked.map_err(|error| raise(&error))?;
+        let picked = picked.map_err(raise)?;
         Ok(self.note(picked))
     }
 

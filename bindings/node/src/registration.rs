@@ -64,7 +64,7 @@ impl IntoJs for Option<Listed> {
             holding: listed.clone(),
             deliveries,
         });
-        give(env, registration.map_err(|error| raise(&error))?)
+        give(env, registration.map_err(raise)?)
     }
 }
 
@@ -103,16 +103,14 @@ impl Registration {
     /// The record's revision; 0 once it was deregistered.
     #[napi]
     pub fn revision(&self) -> Result<f64> {
-        let revision = self.holding.ask(Registered::revision);
-        let revision = revision.map_err(|error| raise(&error))?;
+        let revision = self.holding.ask(Registered::revision).map_err(raise)?;
         Ok(crate::values::number(revision.unwrap_or(0)))
     }
 
     /// Why somebody else removed it, if so.
     #[napi(ts_return_type = "RemovalReason | null")]
     pub fn evicted(&self) -> Result<Option<&'static str>> {
-        let reason = self.holding.ask(Registered::evicted);
-        let reason = reason.map_err(|error| raise(&error))?;
+        let reason = self.holding.ask(Registered::evicted).map_err(raise)?;
         Ok(reason.flatten().map(|reason| reason.name()))
     }
 
@@ -131,7 +129,7 @@ impl Registration {
         });
         Ok(Stream::new(
             &self.deliveries,
-            checks.map_err(|error| raise(&error))?.map(Ok),
+            checks.map_err(raise)?.map(Ok),
         ))
     }
 
@@ -145,7 +143,7 @@ impl Registration {
     ) -> Result<PromiseRaw<'env, ()>> {
         let status = change.status.map(|status| status.parse()).transpose();
         let update = InstanceUpdate {
-            status: status.map_err(|error| raise(&error))?,
+            status: status.map_err(raise)?,
             weight: change.weight.map(arguments::weight).transpose()?,
             metadata: change.metadata.map(texts),
         };

@@ -80,7 +80,7 @@ pub struct Runner(Arc<runner::Runner>);
 
 impl Runner {
     pub(crate) fn new(runner: std::result::Result<runner::Runner, Error>) -> Result<Self> {
-        Ok(Self(runner.map_err(|error| raise(&error))?.into()))
+        Ok(Self(runner.map_err(raise)?.into()))
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) static RUNTIMES: Runtimes = Runtimes::new();
 
 /// The runtime of this process.
 pub(crate) fn handle() -> Result<Handle> {
-    RUNTIMES.handle().map_err(|error| raise(&error))
+    RUNTIMES.handle().map_err(raise)
 }
 
 /// Closes all clients within a second, for the `exit` event. Later listeners and worker threads may still work, so

@@ -84,7 +84,7 @@ impl Schedule {
         if let Some(ttl) = settings.ttl_ms {
             schedule = schedule.ttl(milliseconds(ttl)?);
         }
-        schedule.check().map_err(|error| raise(&error))?;
+        schedule.check().map_err(raise)?;
         Ok(Self(schedule))
     }
 }

@@ -47,7 +47,7 @@ impl Stream {
         background: bool,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Unknown<'env>>> {
-        let next = self.items.next().map_err(|error| raise(&error))?;
+        let next = self.items.next().map_err(raise)?;
         let pending = Pending::background(background);
         self.deliveries
             .start(env, pending, cancel, async move { Ok(next.await) })
@@ -56,7 +56,7 @@ impl Stream {
     /// Ends it; who waits for its next item is told that there is none.
     #[napi]
     pub fn close(&self) -> Result<()> {
-        self.items.close().map_err(|error| raise(&error))
+        self.items.close().map_err(raise)
     }
 }
 
@@ -65,7 +65,7 @@ impl IntoJs for Delivery<Convert> {
         match self.take() {
             None => give(env, Null),
             Some(Ok(convert)) => convert(env),
-            Some(Err(error)) => Err(raise(&error)),
+            Some(Err(error)) => Err(raise(error)),
         }
     }
 }

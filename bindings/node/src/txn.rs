@@ -42,8 +42,7 @@ impl Range {
     pub(crate) fn options(self) -> Result<RangeOptions> {
         let bytes = |bytes: Option<Bytes>| bytes.map(|bytes| bytes.0);
         let (prefix, start, end) = (bytes(self.prefix), bytes(self.start), bytes(self.end));
-        let mut options =
-            RangeOptions::select(prefix, start, end).map_err(|error| raise(&error))?;
+        let mut options = RangeOptions::select(prefix, start, end).map_err(raise)?;
         if let Some(most) = self.limit {
             options = options.limit(limit(most)?);
         }
@@ -54,7 +53,7 @@ impl Range {
             options = options.max_create_revision(whole("revision", revision)?);
         }
         let by = match self.sort {
-            Some(name) => name.0.parse().map_err(|error| raise(&error))?,
+            Some(name) => name.0.parse().map_err(raise)?,
             None => SortBy::Key,
         };
         let order = if self.descending == Some(true) {
@@ -133,7 +132,7 @@ impl Comparison {
         let symbol = || {
             let symbol = self.symbol.as_ref();
             let symbol = symbol.ok_or_else(|| missing(&target, "symbol"))?;
-            symbol.0.parse().map_err(|error| raise(&error))
+            symbol.0.parse().map_err(raise)
         };
         let compare = match target.as_str() {
             "exists" => kv::Compare::exists(key),

@@ -96,7 +96,7 @@ impl Admission {
                 held: Some(Inherited::new(admission)),
             }),
             Err(refusal) => {
-                let error = raise(refusal.error());
+                let error = raise(refusal.error().clone());
                 if let Some(delay) = refusal.retry_after() {
                     error
                         .value(py)

@@ -94,7 +94,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Seconds {
         if let Ok(text) = object.cast::<PyString>() {
             let parse = |text: &str| input::duration(text, Some(Duration::from_secs(1)));
             let time = input::named("duration", text.to_str()?, parse);
-            return Ok(Self(time.map_err(|error| raise(&error))?.as_secs_f64()));
+            return Ok(Self(time.map_err(raise)?.as_secs_f64()));
         }
         object.extract().map(Self).or_else(|error: PyErr| {
             if !error.is_instance_of::<PyTypeError>(object.py()) {
@@ -158,11 +158,11 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Time {
 
 /// A non-negative integer that fits `T`, or its text.
 pub(crate) fn count<T: TryFrom<u64>>(name: &str, value: &Bound<'_, PyAny>) -> PyResult<T> {
-    input::named(name, value.str()?.to_str()?, input::count).map_err(|error| raise(&error))
+    input::named(name, value.str()?.to_str()?, input::count).map_err(raise)
 }
 
 pub(crate) fn status(name: &str) -> PyResult<InstanceStatus> {
-    name.parse().map_err(|error| raise(&error))
+    name.parse().map_err(raise)
 }
 
 /// A whole number, or its text.
@@ -176,9 +176,7 @@ pub(crate) fn weight(weight: &Bound<'_, PyAny>) -> PyResult<u16> {
 /// A `bool`, or text such as `"yes"`.
 pub(crate) fn boolean(name: &str, value: &Bound<'_, PyAny>) -> PyResult<bool> {
     match value.cast::<PyString>() {
-        Ok(text) => {
-            input::named(name, text.to_str()?, input::boolean).map_err(|error| raise(&error))
-        }
+        Ok(text) => input::named(name, text.to_str()?, input::boolean).map_err(raise),
         Err(_) => value.extract(),
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn begin<'py>(
             Ok(Some(named))
         }
     });
-    let Some(service) = service.map_err(|error| raise(&error))? else {
+    let Some(service) = service.map_err(raise)? else {
         return Ok(None);
     };
     let is_idempotent = match idempotent.cast::<PyString>() {
@@ -100,8 +100,9 @@ pub(crate) fn begin<'py>(
             by_default,
         });
     }
-    let pick = attempts.begin(has_labels, |names| described(describe, names))?;
-    let pick = pick.map_err(|error| raise(&error))?;
+    let pick = attempts
+        .begin(has_labels, |names| described(describe, names))?
+        .map_err(raise)?;
     let is_timed = attempts.attempt_timeout().is_some() || attempts.hedge_delay().is_some();
     let attempts = Attempts {
         attempts: Inherited::new(attempts),
@@ -123,7 +124,7 @@ pub(crate) struct Attempts {
 impl Attempts {
     /// The name of the service.
     fn service(&self) -> PyResult<&str> {
-        let attempts = self.attempts.get().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get().map_err(raise)?;
         Ok(attempts.service().key().name())
     }
 
@@ -132,16 +133,16 @@ impl Attempts {
         // The other thread of a hedged request may run during `describe`, so nothing stays borrowed.
         let names =
             (this.borrow().attempts.get()).map(|attempts| attempts.service().routing_headers());
-        let call = described(describe, &names.map_err(|error| raise(&error))?)?;
+        let call = described(describe, &names.map_err(raise)?)?;
         let described =
             (this.borrow_mut().attempts.get_mut()).map(|attempts| attempts.describe(call));
-        described.map_err(|error| raise(&error))
+        described.map_err(raise)
     }
 
     fn another(&mut self, skipped: &Bound<'_, PyAny>) -> PyResult<Option<Pick>> {
         let skipped = ids(Some(skipped))?;
         let skipped: Vec<&str> = skipped.iter().map(|id| &**id).collect();
-        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get_mut().map_err(raise)?;
         Ok(attempts.another(&skipped).map(Pick::from))
     }
 
@@ -157,24 +158,24 @@ impl Attempts {
             is_idempotent: self.is_idempotent,
             has_expired,
         };
-        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get_mut().map_err(raise)?;
         Ok(attempts.retry(last).map(Pick::from))
     }
 
     /// In seconds.
     fn hedge_delay(&self) -> PyResult<Option<f64>> {
-        let attempts = self.attempts.get().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get().map_err(raise)?;
         Ok(attempts.hedge_delay().map(|delay| delay.as_secs_f64()))
     }
 
     fn hedge(&mut self) -> PyResult<Option<Pick>> {
-        let attempts = self.attempts.get_mut().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get_mut().map_err(raise)?;
         Ok(attempts.hedge().map(Pick::from))
     }
 
     /// In seconds: the limit of an attempt that starts now, and that of the whole request.
     fn time_limits(&self) -> PyResult<(Option<f64>, Option<f64>)> {
-        let attempts = self.attempts.get().map_err(|error| raise(&error))?;
+        let attempts = self.attempts.get().map_err(raise)?;
         let seconds = |limit: Option<Duration>| limit.map(|limit| limit.as_secs_f64());
         Ok((
             seconds(attempts.attempt_timeout()),

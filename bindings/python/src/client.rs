@@ -190,7 +190,7 @@ impl Core {
                 let _inside = runtime.enter();
                 builder.clone().build()
             });
-            let client = client.map_err(|error| raise(&error))?;
+            let client = client.map_err(raise)?;
             runtime::close_at_exit(&client);
             Ok(client)
         })?);
@@ -287,11 +287,8 @@ impl Core {
     fn watch_service(&self, service: &str) -> PyResult<Stream> {
         let client = self.client()?;
         let _inside = runtime::handle()?.enter();
-        let watch = client
-            .watch_service(service)
-            .map_err(|error| raise(&error))?;
-        let events = watch.updates();
-        Ok(Stream::new(events, values::service_event))
+        let watch = client.watch_service(service).map_err(raise)?;
+        Ok(Stream::new(watch.updates(), values::service_event))
     }
 
     fn service(&self, service: String) -> PyResult<Service> {
@@ -349,8 +346,7 @@ impl Core {
     }
 
     fn policy(&self, py: Python<'_>, service: &str) -> PyResult<Option<Py<PyAny>>> {
-        let policy = self.client()?.policy(service);
-        let policy = policy.map_err(|error| raise(&error))?;
+        let policy = self.client()?.policy(service).map_err(raise)?;
         policy.map(|policy| values::policy(py, &policy)).transpose()
     }
 
@@ -596,8 +592,7 @@ impl Core {
         if previous {
             options = options.previous();
         }
-        let batches = self.client()?.start_watch(key.0, options);
-        let batches = batches.map_err(|error| raise(&error))?;
+        let batches = self.client()?.start_watch(key.0, options).map_err(raise)?;
         Ok(Stream::new(batches, values::watch_batch))
     }
 }

@@ -31,7 +31,7 @@ pub(crate) struct Completions {
 
 impl Completions {
     pub(crate) fn queue(&self) -> PyResult<&Arc<Queue>> {
-        self.queue.get().map_err(|error| raise(&error))
+        self.queue.get().map_err(raise)
     }
 
     fn take_all(&self) -> PyResult<Vec<(u64, Arc<Mutex<Slot>>)>> {
@@ -75,9 +75,7 @@ impl Completions {
             let Some(answer) = slot.lock().take() else {
                 continue;
             };
-            let outcome = answer
-                .map_err(|error| raise(&error))
-                .and_then(|convert| convert(py));
+            let outcome = answer.map_err(raise).and_then(|convert| convert(py));
             match outcome {
                 Ok(value) => results.append((ticket, value, py.None()))?,
                 Err(error) => results.append((ticket, py.None(), error.into_value(py)))?,

@@ -29,7 +29,7 @@ pub(crate) struct Config {
 
 impl Config {
     fn slot(&self) -> PyResult<&Mutex<Py<PyAny>>> {
-        self.current.get().map_err(|error| raise(&error))
+        self.current.get().map_err(raise)
     }
 }
 
@@ -56,9 +56,7 @@ impl Config {
         if let Some(timeout) = timeout {
             request = request.timeout(duration(timeout)?);
         }
-        let config = request
-            .start(has_validator)
-            .map_err(|error| raise(&error))?;
+        let config = request.start(has_validator).map_err(raise)?;
         Ok(Self {
             prefix: config.prefix().to_owned(),
             json,

@@ -22,7 +22,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
 
     /// Looks at it; `None` once it was given up, or while it is being.
     pub(crate) fn ask<R>(&self, question: impl FnOnce(&T) -> R) -> PyResult<Option<R>> {
-        self.0.ask(question).map_err(|error| raise(&error))
+        self.0.ask(question).map_err(raise)
     }
 
     /// Whether this process has not released it, and `condition` holds for it.
@@ -40,11 +40,11 @@ impl<T: Send + Sync + 'static> Holding<T> {
         C: for<'a> FnOnce(&'a T) -> BoxFuture<'a, Result<(), Error>> + Send + 'static,
     {
         let using = self.0.using(call, gone);
-        Ok(Operation::unit(using.map_err(|error| raise(&error))?))
+        Ok(Operation::unit(using.map_err(raise)?))
     }
 
     pub(crate) fn is_lost(&self) -> PyResult<bool> {
-        self.0.is_lost().map_err(|error| raise(&error))
+        self.0.is_lost().map_err(raise)
     }
 
     /// Gives it up with `how`; does nothing the second time.
@@ -55,7 +55,7 @@ impl<T: Send + Sync + 'static> Holding<T> {
     where
         F: Future<Output = Result<(), Error>> + Send + 'static,
     {
-        let given_up = self.0.give_up(how).map_err(|error| raise(&error))?;
+        let given_up = self.0.give_up(how).map_err(raise)?;
         Ok(Operation::unit(given_up))
     }
 }
@@ -66,8 +66,5 @@ pub(crate) fn wait_lost<T: Send + Sync + 'static>(
     timeout: Option<Seconds>,
 ) -> PyResult<Operation> {
     let lost = holding.wait_lost(timeout.map(duration).transpose()?);
-    Ok(Operation::new(
-        lost.map_err(|error| raise(&error))?.map(Ok),
-        object,
-    ))
+    Ok(Operation::new(lost.map_err(raise)?.map(Ok), object))
 }

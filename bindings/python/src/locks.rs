@@ -25,7 +25,7 @@ impl Guard {
     }
 
     pub(crate) fn fence(&self) -> PyResult<Fence> {
-        self.0.fence().cloned().map_err(|error| raise(&error))
+        self.0.fence().cloned().map_err(raise)
     }
 }
 
@@ -52,12 +52,12 @@ impl Guard {
     }
 
     fn is_lost(&self) -> PyResult<bool> {
-        self.0.holding.is_lost().map_err(|error| raise(&error))
+        self.0.holding.is_lost().map_err(raise)
     }
 
     fn is_released(&self) -> PyResult<bool> {
         let held = self.0.holding.ask(|_| ());
-        Ok(held.map_err(|error| raise(&error))?.is_none())
+        Ok(held.map_err(raise)?.is_none())
     }
 
     fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
@@ -65,16 +65,13 @@ impl Guard {
     }
 
     fn unlock(&self) -> PyResult<Operation> {
-        self.0
-            .unlock()
-            .map(Operation::unit)
-            .map_err(|error| raise(&error))
+        self.0.unlock().map(Operation::unit).map_err(raise)
     }
 
     /// Acknowledges a claim, records a run, or leaves a double barrier.
     fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let finished = self.0.holding.finish(timeout.map(duration).transpose()?);
-        finished.map(Operation::unit).map_err(|error| raise(&error))
+        finished.map(Operation::unit).map_err(raise)
     }
 
     /// Ends a job, and gives the next turn of its lane. `failure` has the number of an error code or 0, a summary and a trace.
@@ -91,10 +88,7 @@ impl Guard {
             "not_started" => Outcome::NotStarted(failure),
             _ => Outcome::Failed(failure),
         });
-        Ok(Operation::new(
-            next.map_err(|error| raise(&error))?,
-            PendingTurn::object,
-        ))
+        Ok(Operation::new(next.map_err(raise)?, PendingTurn::object))
     }
 
     fn set_collectable(&self) -> PyResult<()> {
@@ -117,7 +111,7 @@ impl Guard {
 
     fn set_delay(&self, delay: Seconds) -> PyResult<()> {
         let result = self.fence()?.set_delay(duration(delay)?);
-        result.map_err(|error| raise(&error))
+        result.map_err(raise)
     }
 
     fn set_rejected(&self) -> PyResult<()> {

@@ -82,7 +82,7 @@ impl Operation {
     }
 
     fn state(&self) -> PyResult<&State> {
-        self.state.get().map_err(|error| raise(&error))
+        self.state.get().map_err(raise)
     }
 
     fn take(&self) -> PyResult<Work> {
@@ -109,7 +109,7 @@ impl Operation {
         if let Some(error) = signal {
             return Err(error);
         }
-        answer.map_err(|error| raise(&error))?(py)
+        answer.map_err(raise)?(py)
     }
 }
 
@@ -133,7 +133,7 @@ impl Operation {
         let answer = self.state()?.slot.lock().take();
         let answer =
             answer.ok_or_else(|| PyRuntimeError::new_err("the operation has no result"))?;
-        answer.map_err(|error| raise(&error))?(py)
+        answer.map_err(raise)?(py)
     }
 
     /// Runs it on the client's threads; the result comes out of `completions` under `ticket`.
@@ -191,7 +191,7 @@ impl<H: Clone> Shared<H> {
     }
 
     pub(crate) fn get(&self) -> PyResult<&H> {
-        self.0.get().map_err(|error| raise(&error))
+        self.0.get().map_err(raise)
     }
 
     pub(crate) fn cloned(&self) -> PyResult<H> {

@@ -48,7 +48,7 @@ impl Partitions {
             if let Some(grace) = grace {
                 group = group.grace(grace);
             }
-            group.check().map_err(|error| raise(&error))?;
+            group.check().map_err(raise)?;
             Ok(group)
         })
         .map(Self)

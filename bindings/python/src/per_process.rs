@@ -56,7 +56,7 @@ impl<T> PerProcess<T> {
         if let Some(cell) = self.copies.get(depth()) {
             let _ = cell.set(value);
         }
-        self.existing().ok_or_else(|| raise(&forked()))
+        self.existing().ok_or_else(|| raise(forked()))
     }
 }
 

@@ -64,7 +64,7 @@ impl Service {
         let name = service.clone();
         let handle = core.per_process(move |client| {
             let _inside = runtime::handle()?.enter();
-            client.service(&name).map_err(|error| raise(&error))
+            client.service(&name).map_err(raise)
         })?;
         Ok(Self {
             handle,
@@ -123,10 +123,7 @@ impl Service {
     /// The service that this name means as a URL host, from memory; `None` if it must be searched.
     #[pyo3(name = "_match_host")]
     fn match_host(&self) -> PyResult<Option<String>> {
-        self.handle
-            .get()?
-            .match_host()
-            .map_err(|error| raise(&error))
+        self.handle.get()?.match_host().map_err(raise)
     }
 
     /// Searches for the service that this name means as a URL host.
@@ -195,7 +192,7 @@ impl Pick {
                 } else {
                     Err(error)
                 };
-                again.map(Self::from).map_err(|error| raise(&error))
+                again.map(Self::from).map_err(raise)
             }
         }
     }
@@ -209,7 +206,7 @@ impl Pick {
 
     fn settle(&mut self, report: impl FnOnce(quorate::Pick)) -> PyResult<()> {
         if let Some(pick) = self.pick.take() {
-            report(pick.into_inner().map_err(|error| raise(&error))?);
+            report(pick.into_inner().map_err(raise)?);
         }
         Ok(())
     }
@@ -299,9 +296,7 @@ impl Pick {
     /// Whether to make a retry with this pick; takes it out of the service's budget if so.
     fn may_retry(&self) -> PyResult<bool> {
         let pick = self.pick.as_ref().map(Inherited::get).transpose();
-        Ok(pick
-            .map_err(|error| raise(&error))?
-            .is_some_and(quorate::Pick::may_retry))
+        Ok(pick.map_err(raise)?.is_some_and(quorate::Pick::may_retry))
     }
 
     /// Says how the call went; only the first report counts. `latency` is how long the call

@@ -143,7 +143,7 @@ impl Registration {
                     "the instance was already deregistered",
                 ))
             })
-            .map_err(|error| raise(&error))?;
+            .map_err(raise)?;
         Ok(Check::stream(checks))
     }
 
@@ -170,14 +170,14 @@ impl Check {
 impl Check {
     /// Seconds that the answer may take.
     fn patience(&self) -> PyResult<f64> {
-        let check = self.0.get().map_err(|error| raise(&error))?.lock();
+        let check = self.0.get().map_err(raise)?.lock();
         Ok(check
             .as_ref()
             .map_or(0.0, |check| check.patience().as_secs_f64()))
     }
 
     fn report(&self, healthy: Option<bool>) -> PyResult<()> {
-        if let Some(check) = self.0.get().map_err(|error| raise(&error))?.lock().take() {
+        if let Some(check) = self.0.get().map_err(raise)?.lock().take() {
             check.report_result(healthy);
         }
         Ok(())

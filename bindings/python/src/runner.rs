@@ -22,7 +22,7 @@ pub(crate) struct Runner(Shared<Arc<runner::Runner>>);
 
 impl Runner {
     pub(crate) fn new(runner: Result<runner::Runner, Error>) -> PyResult<Self> {
-        let runner = runner.map_err(|error| raise(&error))?;
+        let runner = runner.map_err(raise)?;
         Ok(Self(Shared::new(Arc::new(runner))))
     }
 }
@@ -62,13 +62,13 @@ impl PendingTurn {
 impl PendingTurn {
     /// Drops the turn if its job must not start any more, and says so.
     fn drop_if_stale(&self) -> PyResult<bool> {
-        let mut turn = self.0.get().map_err(|error| raise(&error))?.lock();
+        let mut turn = self.0.get().map_err(raise)?.lock();
         Ok(turn.take_if(|turn| turn.is_stale()).is_some())
     }
 
     /// The guard, with its item, its scheduled time, its tenure or `None`.
     fn deliver(&self, py: Python<'_>) -> PyResult<(Guard, Py<PyAny>)> {
-        let turn = self.0.get().map_err(|error| raise(&error))?.lock().take();
+        let turn = self.0.get().map_err(raise)?.lock().take();
         let turn = turn.ok_or_else(|| PyRuntimeError::new_err("the turn was already delivered"))?;
         let (guard, subject) = turn.deliver();
         let subject = match subject {

@@ -16,12 +16,12 @@ static RUNTIMES: Runtimes = Runtimes::new();
 
 /// The runtime of this process.
 pub(crate) fn handle() -> PyResult<Handle> {
-    RUNTIMES.handle().map_err(|error| raise(&error))
+    RUNTIMES.handle().map_err(raise)
 }
 
 /// The same, for a thread that blocks on it.
 pub(crate) fn hold() -> PyResult<Arc<Runtime>> {
-    RUNTIMES.hold().map_err(|error| raise(&error))
+    RUNTIMES.hold().map_err(raise)
 }
 
 /// Has [`close_all`] close this client, without keeping it alive.

@@ -48,7 +48,7 @@ impl Schedule {
         core.per_process(move |client| {
             let schedule = client.schedule(name.clone(), when.0.clone());
             let schedule = schedule.zone(zone.clone()).grace(grace).ttl(ttl);
-            schedule.check().map_err(|error| raise(&error))?;
+            schedule.check().map_err(raise)?;
             Ok(if overlap {
                 schedule.overlap()
             } else {

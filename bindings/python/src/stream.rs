@@ -39,7 +39,7 @@ impl Stream {
     #[pyo3(signature = (timeout = None))]
     fn next(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        let next = self.items.next().map_err(|error| raise(&error))?;
+        let next = self.items.next().map_err(raise)?;
         Ok(Operation::new(
             async move {
                 let Some(timeout) = timeout else {
@@ -54,13 +54,13 @@ impl Stream {
             |py, delivery: Delivery<Convert>| match delivery.take() {
                 None => Ok(py.None()),
                 Some(Ok(convert)) => convert(py),
-                Some(Err(error)) => Err(raise(&error)),
+                Some(Err(error)) => Err(raise(error)),
             },
         ))
     }
 
     /// Ends it; who waits for its next item is told that there is none.
     fn close(&self) -> PyResult<()> {
-        self.items.close().map_err(|error| raise(&error))
+        self.items.close().map_err(raise)
     }
 }

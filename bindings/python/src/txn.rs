@@ -12,7 +12,7 @@ use crate::errors::raise;
 pub(crate) struct Compare(pub(crate) kv::Compare);
 
 fn comparison(symbol: &str) -> PyResult<Comparison> {
-    symbol.parse().map_err(|error| raise(&error))
+    symbol.parse().map_err(raise)
 }
 
 #[pymethods]
@@ -117,14 +117,14 @@ impl Op {
     ) -> PyResult<Self> {
         let bytes = |bytes: Option<Bytes>| bytes.map(|bytes| bytes.0);
         let selected = RangeOptions::select(bytes(prefix), bytes(start), bytes(end));
-        let sort: SortBy = sort.parse().map_err(|error| raise(&error))?;
+        let sort: SortBy = sort.parse().map_err(raise)?;
         let order = if descending {
             Order::Descending
         } else {
             Order::Ascending
         };
         let mut options = selected
-            .map_err(|error| raise(&error))?
+            .map_err(raise)?
             .limit(limit)
             .revision(revision)
             .max_create_revision(max_create_revision)

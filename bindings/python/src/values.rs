@@ -366,7 +366,7 @@ pub(crate) fn queue_status(py: Python<'_>, status: QueueStatus) -> Object {
 }
 
 pub(crate) fn config_freshness(py: Python<'_>, freshness: ConfigFreshness) -> Object {
-    let error = freshness.error.map(|error| raise(&error).into_value(py));
+    let error = freshness.error.map(|error| raise(error).into_value(py));
     let fields = (freshness.state.name(), freshness.age.as_secs_f64(), error);
     classes(py)?.config_freshness.call1(py, fields)
 }

@@ -17,7 +17,7 @@
 //! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
 //! - [`events`]: handing events to a foreign event loop, bounded, one wake-up per batch;
 //! - [`logs`]: handing log records to the host's own logging, in batches;
-//! - [`failure`]: errors as plain data, and panics as errors.
+//! - [`failure`]: panics as errors.
 
 pub mod events;
 pub mod exit;
@@ -39,7 +39,7 @@ pub mod wait;
 
 pub use events::{EventQueue, Pushed};
 pub use exit::ClientId;
-pub use failure::{Failure, defect, ending};
+pub use failure::{defect, ending};
 pub use fork::Inherited;
 pub use guard::{Granted, Guard};
 pub use holding::Holding;

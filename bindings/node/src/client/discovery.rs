@@ -80,20 +80,16 @@ impl Core {
     /// Follows a service.
     #[napi]
     pub fn watch_service(&self, #[napi(ts_arg_type = "string")] service: Text) -> Result<Stream> {
-        let runtime = runtime::handle()?;
-        let _inside = runtime.enter();
-        let watch = self.client.watch_service(&service.0);
-        let events = watch.map_err(|error| raise(&error))?.updates();
-        Ok(Stream::new(&self.deliveries, events))
+        let _inside = runtime::handle()?.enter();
+        let watch = self.client.watch_service(&service.0).map_err(raise)?;
+        Ok(Stream::new(&self.deliveries, watch.updates()))
     }
 
     /// A handle for those who pick often from one service.
     #[napi]
     pub fn service(&self, #[napi(ts_arg_type = "string")] service: Text) -> Result<Service> {
-        let runtime = runtime::handle()?;
-        let _inside = runtime.enter();
-        let handle = self.client.service(&service.0);
-        let handle = handle.map_err(|error| raise(&error))?;
+        let _inside = runtime::handle()?.enter();
+        let handle = self.client.service(&service.0).map_err(raise)?;
         Ok(Service::new(handle, self.picker.clone()))
     }
 

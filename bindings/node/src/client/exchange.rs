@@ -80,7 +80,7 @@ impl Core {
             let service = match service {
                 Ok(Some(service)) => service,
                 Ok(None) => return Ok(Ok(None)),
-                Err(error) => return Ok(Err(raise(&error))),
+                Err(error) => return Ok(Err(raise(error))),
             };
             let mut attempts = Box::new(Attempts::new(service, OwnedCall::default(), call.get(2)?));
             if has(CAN_HEDGE) {
@@ -91,7 +91,7 @@ impl Core {
             }
             let pick = attempts.begin(has(HAS_LABELS), |names| described(call, 3, names))?;
             let number = pick.map(|pick| Some(picker.note_first(pick, attempts)));
-            Ok(number.map_err(|error| raise(&error)))
+            Ok(number.map_err(raise))
         })
     }
 

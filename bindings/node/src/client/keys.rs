@@ -147,8 +147,7 @@ impl Core {
         if previous == Some(true) {
             options = options.previous();
         }
-        let batches = self.client.start_watch(key.0, options);
-        let batches = batches.map_err(|error| raise(&error))?;
+        let batches = self.client.start_watch(key.0, options).map_err(raise)?;
         Ok(Stream::new(&self.deliveries, batches))
     }
 }

@@ -66,7 +66,7 @@ impl Core {
         let deliveries = Deliveries::of(env)?;
         let runtime = runtime::handle()?;
         let _inside = runtime.enter();
-        let client = builder.build().map_err(|error| raise(&error))?;
+        let client = builder.build().map_err(raise)?;
         Ok(Self {
             id: RUNTIMES.keep(deliveries.environment(), client.clone()),
             client,

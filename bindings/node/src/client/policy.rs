@@ -30,7 +30,7 @@ impl Core {
     #[napi]
     pub fn policy(&self, #[napi(ts_arg_type = "string")] service: Text) -> Result<Option<Policy>> {
         let policy = self.client.policy(&service.0);
-        Ok(policy.map_err(|error| raise(&error))?.map(|policy| Policy {
+        Ok(policy.map_err(raise)?.map(|policy| Policy {
             revision: number(policy.revision()),
             json: policy.json().to_owned(),
         }))

@@ -132,8 +132,7 @@ impl Core {
         if let Some(timeout) = timeout_ms {
             request = request.timeout(milliseconds(timeout)?);
         }
-        let config = request.start(has_validator);
-        let config = config.map_err(|error| raise(&error))?;
+        let config = request.start(has_validator).map_err(raise)?;
         Ok(Config::new(&self.deliveries, config))
     }
 
