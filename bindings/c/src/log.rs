@@ -7,8 +7,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use antidote::Mutex;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::{LogDrain, LogLevel, LogRecord};
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
 
 use crate::arguments::choice;
 use crate::error::{entry, quorate_code_t, quorate_error_t};
@@ -38,22 +36,11 @@ pub unsafe extern "C" fn quorate_log(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            let levels = [
-                LogLevel::Trace,
-                LogLevel::Debug,
-                LogLevel::Info,
-                LogLevel::Warn,
-                LogLevel::Error,
-            ];
             let mut all = vec![(quorate_log_level_t::QUORATE_LOG_OFF as i32, None)];
-            all.extend(levels.map(|at| (quorate_log_level_t::from(at) as i32, Some(at))));
+            all.extend(LogLevel::ALL.map(|at| (quorate_log_level_t::from(at) as i32, Some(at))));
             let at_least = choice(level, "log_level", &all)?;
-            let queue = if queue.is_null() {
-                None
-            } else {
-                Some(queue::queue(queue)?)
-            };
-            send(queue.zip(at_least));
+            let queue = (!queue.is_null()).then(|| queue::queue(queue));
+            send(queue.transpose()?.zip(at_least));
             Ok(())
         })
     }
@@ -72,16 +59,7 @@ fn send(to: Option<(Arc<Queue>, LogLevel)>) {
 }
 
 fn drain() -> &'static LogDrain {
-    DRAIN.get_or_init(|| {
-        let drain = LogDrain::new(LogLevel::Error, wake);
-        let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
-        let subscriber = tracing_subscriber::registry()
-            .with(ours)
-            .with(drain.clone());
-        // This library's own copy of `tracing` has no other subscriber.
-        let _ = tracing::subscriber::set_global_default(subscriber);
-        drain
-    })
+    DRAIN.get_or_init(|| LogDrain::new(LogLevel::Error, wake).install())
 }
 
 /// Announces the waiting records to their queue. Without one, prints the notices among them.

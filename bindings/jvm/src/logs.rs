@@ -4,8 +4,6 @@ use std::sync::LazyLock;
 
 use antidote::{Condvar, Mutex};
 use quorate_bridge::{LogDrain, LogLevel};
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
 
 /// Held from finding no record until waiting, so that no wake-up is missed.
 static READING: Mutex<()> = Mutex::new(());
@@ -16,13 +14,7 @@ static DRAIN: LazyLock<LogDrain> = LazyLock::new(|| {
         let _reading = READING.lock();
         HAS_RECORDS.notify_all();
     });
-    let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
-    let subscriber = tracing_subscriber::registry()
-        .with(ours)
-        .with(drain.clone());
-    // This library's own copy of `tracing` has no other subscriber.
-    let _ = tracing::subscriber::set_global_default(subscriber);
-    drain
+    drain.install()
 });
 
 #[derive(uniffi::Record)]

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use std::io::Write;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use antidote::Mutex;
 use napi::Env;
@@ -92,7 +92,7 @@ pub fn set_logger(
     >,
     #[napi(ts_arg_type = "LogLevel")] level: Text,
 ) -> Result<()> {
-    let level = LEVELS
+    let level = LogLevel::ALL
         .into_iter()
         .find(|known| name(*known) == level.0)
         .ok_or_else(|| {
@@ -129,22 +129,22 @@ pub(crate) fn deliver(env: &Env, deliveries: &Deliveries) {
         return;
     };
     let lost = drain.take_lost();
-    let mut records: Vec<_> = drain
-        .drain(BATCH)
-        .into_iter()
-        .map(LogRecord::from)
-        .collect();
+    let mut records = drain.drain(BATCH);
     if records.len() == BATCH {
         // More may wait, and nobody wakes us for them.
         deliveries.bell().ring();
     }
     if lost > 0 {
-        let message = format!("{lost} log records were dropped: the buffer was full");
-        records.push(quorate_lost(message));
+        records.push(quorate_bridge::LogRecord {
+            time: SystemTime::now(),
+            level: LogLevel::Warn,
+            target: "quorate",
+            message: format!("{lost} log records were dropped: the buffer was full"),
+        });
     }
     if !records.is_empty() {
         // It does not throw; if it could not be called, the environment ends.
-        let _ = function.call(records);
+        let _ = function.call(records.into_iter().map(LogRecord::from).collect());
     }
 }
 
@@ -166,38 +166,17 @@ fn listens(deliveries: &Deliveries) -> bool {
         .is_some_and(|(listening, _)| *listening == deliveries.environment())
 }
 
-fn quorate_lost(message: String) -> LogRecord {
-    LogRecord {
-        time: milliseconds_since_1970(std::time::SystemTime::now()),
-        level: name(LogLevel::Warn),
-        target: "quorate",
-        message,
-    }
-}
-
 impl From<quorate_bridge::LogRecord> for LogRecord {
     fn from(record: quorate_bridge::LogRecord) -> Self {
+        let since = record.time.duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
-            time: milliseconds_since_1970(record.time),
+            time: since.as_micros() as f64 / 1000.0,
             level: name(record.level),
             target: record.target,
             message: record.message,
         }
     }
 }
-
-fn milliseconds_since_1970(time: std::time::SystemTime) -> f64 {
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    (since.as_micros() as f64) / 1000.0
-}
-
-const LEVELS: [LogLevel; 5] = [
-    LogLevel::Trace,
-    LogLevel::Debug,
-    LogLevel::Info,
-    LogLevel::Warn,
-    LogLevel::Error,
-];
 
 fn name(level: LogLevel) -> &'static str {
     match level {

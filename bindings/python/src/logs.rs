@@ -12,8 +12,6 @@ use std::time::UNIX_EPOCH;
 use pyo3::prelude::*;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
 use quorate_bridge::{LogDrain, LogLevel};
-use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt;
 
 use crate::wakeup::Wakeup;
 
@@ -57,16 +55,7 @@ pub(crate) fn stop() {
 }
 
 fn drain() -> &'static LogDrain {
-    DRAIN.get_or_init(|| {
-        let drain = LogDrain::new(LogLevel::Warn, wake);
-        let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
-        let subscriber = tracing_subscriber::registry()
-            .with(ours)
-            .with(drain.clone());
-        // This library's own copy of `tracing` has no other subscriber.
-        let _ = tracing::subscriber::set_global_default(subscriber);
-        drain
-    })
+    DRAIN.get_or_init(|| LogDrain::new(LogLevel::Warn, wake).install())
 }
 
 /// Collects records of this level of `logging` and above from now on.

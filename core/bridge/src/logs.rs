@@ -12,7 +12,8 @@ use std::time::SystemTime;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
-use tracing_subscriber::layer::Context;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::{Context, SubscriberExt};
 
 use crate::events::EventQueue;
 use crate::fork::{self, MAX_DEPTH};
@@ -37,6 +38,17 @@ pub enum LogLevel {
     Warn = 4,
     /// Something failed.
     Error = 5,
+}
+
+impl LogLevel {
+    /// All levels, the least serious first.
+    pub const ALL: [Self; 5] = [
+        Self::Trace,
+        Self::Debug,
+        Self::Info,
+        Self::Warn,
+        Self::Error,
+    ];
 }
 
 impl From<&Level> for LogLevel {
@@ -89,6 +101,16 @@ impl LogDrain {
                 wake: Arc::new(wake),
             }),
         }
+    }
+
+    /// Makes this drain the subscriber of the client's records.
+    #[must_use]
+    pub fn install(self) -> Self {
+        let ours = Targets::new().with_target("quorate", LevelFilter::TRACE);
+        let subscriber = tracing_subscriber::registry().with(ours).with(self.clone());
+        // A binding's own copy of `tracing` has no other subscriber.
+        let _ = tracing::subscriber::set_global_default(subscriber);
+        self
     }
 
     /// Collects records of this level and above from now on.
@@ -174,7 +196,6 @@ impl Visit for Text {
 
 #[cfg(test)]
 mod tests {
-    use tracing_subscriber::layer::SubscriberExt;
 
     use super::*;
 
