@@ -5,19 +5,6 @@ use std::fmt;
 
 use antidote::Mutex;
 
-/// What became of a pushed event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pushed {
-    /// It waits behind the others.
-    Queued,
-    /// It took the place of an older one with the same key.
-    Replaced,
-    /// The queue was full: the oldest event was dropped for it, and counted.
-    Overflowed,
-    /// The queue is closed: the event was dropped.
-    Closed,
-}
-
 /// Events on their way from the client's threads to the host's.
 ///
 /// The wake hook is called when the queue turns from empty to not empty, on the pushing thread,
@@ -51,19 +38,18 @@ impl<T> EventQueue<T> {
 
     /// Adds an event. One with a key replaces a waiting one with the same key, in its place: for
     /// events of which only the newest matters, such as a service's view.
-    pub fn push(&self, key: Option<u64>, event: T) -> Pushed {
-        let (pushed, was_empty) = {
-            let mut inner = self.inner.lock();
-            if inner.closed {
-                return Pushed::Closed;
-            }
-            let was_empty = inner.waiting.is_empty();
-            (inner.push(key, event, self.capacity), was_empty)
-        };
+    /// A full queue drops its oldest event, and a closed one drops this event.
+    pub fn push(&self, key: Option<u64>, event: T) {
+        let mut inner = self.inner.lock();
+        if inner.closed {
+            return;
+        }
+        let was_empty = inner.waiting.is_empty();
+        inner.push(key, event, self.capacity);
+        drop(inner);
         if was_empty {
             (self.wake)();
         }
-        pushed
     }
 
     /// Takes up to `at_most` events, oldest first.
@@ -95,42 +81,28 @@ impl<T> EventQueue<T> {
         std::mem::take(&mut self.inner.lock().lost)
     }
 
-    /// Refuses further events and wakes the host, which finds [`is_finished`](Self::is_finished)
-    /// once it has drained what waits.
+    /// Refuses further events and wakes the host, which can still drain what waits.
     pub fn close(&self) {
         let newly = !std::mem::replace(&mut self.inner.lock().closed, true);
         if newly {
             (self.wake)();
         }
     }
-
-    /// Closed, and nothing waits.
-    #[must_use]
-    pub fn is_finished(&self) -> bool {
-        let inner = self.inner.lock();
-        inner.closed && inner.waiting.is_empty()
-    }
 }
 
 impl<T> Inner<T> {
-    fn push(&mut self, key: Option<u64>, event: T, capacity: usize) -> Pushed {
+    fn push(&mut self, key: Option<u64>, event: T, capacity: usize) {
         if key.is_some()
             && let Some(older) = self.waiting.iter_mut().find(|(other, _)| *other == key)
         {
             older.1 = event;
-            return Pushed::Replaced;
+            return;
         }
-        let full = self.waiting.len() >= capacity;
-        if full {
+        if self.waiting.len() >= capacity {
             self.waiting.pop_front();
             self.lost += 1;
         }
         self.waiting.push_back((key, event));
-        if full {
-            Pushed::Overflowed
-        } else {
-            Pushed::Queued
-        }
     }
 }
 
@@ -166,7 +138,7 @@ mod tests {
     fn a_batch_costs_one_wake_up() {
         let (queue, wakes) = queue(10);
         for event in ["a", "b", "c"] {
-            assert_eq!(queue.push(None, event), Pushed::Queued);
+            queue.push(None, event);
         }
         assert_eq!(wakes.load(Ordering::SeqCst), 1);
         assert_eq!(queue.drain(2), ["a", "b"]);
@@ -186,9 +158,10 @@ mod tests {
         queue.push(Some(1), "old");
         queue.push(Some(2), "other");
         queue.push(None, "plain");
-        assert_eq!(queue.push(Some(1), "new"), Pushed::Replaced);
+        queue.push(Some(1), "new");
         assert_eq!(queue.drain(9), ["new", "other", "plain"]);
-        assert_eq!(queue.push(Some(1), "again"), Pushed::Queued);
+        queue.push(Some(1), "again");
+        assert_eq!(queue.drain(9), ["again"]);
     }
 
     #[test]
@@ -196,7 +169,7 @@ mod tests {
         let (queue, _) = queue(2);
         queue.push(None, "a");
         queue.push(None, "b");
-        assert_eq!(queue.push(None, "c"), Pushed::Overflowed);
+        queue.push(None, "c");
         assert_eq!(queue.take_lost(), 1);
         assert_eq!(queue.take_lost(), 0);
         assert_eq!(queue.drain(9), ["b", "c"]);
@@ -209,10 +182,10 @@ mod tests {
         queue.close();
         queue.close();
         assert_eq!(wakes.load(Ordering::SeqCst), 2);
-        assert_eq!(queue.push(None, "b"), Pushed::Closed);
-        assert!(!queue.is_finished());
+        queue.push(None, "b");
+        assert!(!queue.is_empty());
         assert_eq!(queue.drain(9), ["a"]);
-        assert!(queue.is_finished());
+        assert!(queue.is_empty());
     }
 
     #[test]
@@ -223,7 +196,7 @@ mod tests {
             for _ in 0..8 {
                 scope.spawn(|| {
                     for _ in 0..1_000 {
-                        assert_eq!(queue.push(None, "x"), Pushed::Queued);
+                        queue.push(None, "x");
                     }
                 });
             }

@@ -37,7 +37,7 @@ pub mod tickets;
 pub mod views;
 pub mod wait;
 
-pub use events::{EventQueue, Pushed};
+pub use events::EventQueue;
 pub use exit::ClientId;
 pub use failure::{defect, ending};
 pub use fork::Inherited;
