@@ -2,14 +2,13 @@
 //! descriptor, or handed to a callback.
 
 use std::ffi::c_void;
-use std::io::{Read, Write};
-use std::os::fd::{AsFd, AsRawFd};
-use std::os::unix::net::UnixStream;
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use quorate::{Error, ErrorCode};
+use quorate_bridge::wakeup::Wakeup;
 use quorate_bridge::{EventQueue, Inherited};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::OwnedSemaphorePermit;
@@ -28,16 +27,12 @@ use crate::watch::Origin;
 pub struct quorate_queue_t {
     _opaque: [u8; 0],
 }
-opaque!(quorate_queue_t, State, "queue", b"QUqueued");
+opaque!(quorate_queue_t, Inherited<Arc<Queue>>, "queue", b"QUqueued");
 
 /// What is called for each event, on the queue's own thread. The event is freed when it returns. It
 /// may call every function of this library; it must not throw or jump out.
 pub type quorate_callback_t =
     Option<unsafe extern "C" fn(event: *const quorate_event_t, user_data: *mut c_void)>;
-
-pub(crate) struct State {
-    queue: Inherited<Arc<Queue>>,
-}
 
 /// What waits in a queue.
 enum Waiting {
@@ -51,9 +46,8 @@ const LOGS: u64 = 1;
 
 pub(crate) struct Queue {
     waiting: EventQueue<Waiting>,
-    bell: Arc<UnixStream>,
     /// Readable while something waits, or when it is closed.
-    rung: UnixStream,
+    bell: Arc<Wakeup>,
     closed: CancellationToken,
     /// Whether a callback takes the events.
     dispatched: AtomicBool,
@@ -66,23 +60,14 @@ pub(crate) fn closed() -> Error {
     Error::new(ErrorCode::Closed, "the queue was closed")
 }
 
-fn ring(bell: &UnixStream) {
-    // It can only be full of rings already, which is as good.
-    let _ = (&mut &*bell).write(&[1]);
-}
-
 impl Queue {
     pub(crate) fn new() -> std::io::Result<Self> {
-        let (bell, rung) = UnixStream::pair()?;
-        bell.set_nonblocking(true)?;
-        rung.set_nonblocking(true)?;
-        let bell = Arc::new(bell);
+        let bell = Arc::new(Wakeup::new()?);
         let wake = Arc::clone(&bell);
         Ok(Self {
             // Each source bounds what it has in it.
-            waiting: EventQueue::new(usize::MAX, move || ring(&wake)),
+            waiting: EventQueue::new(usize::MAX, move || wake.wake()),
             bell,
-            rung,
             closed: CancellationToken::new(),
             dispatched: AtomicBool::new(false),
             dispatcher: CallbackThread::new(),
@@ -143,11 +128,10 @@ impl Queue {
         if self.closed.is_cancelled() {
             return;
         }
-        let mut rings = [0u8; 64];
-        while matches!((&self.rung).read(&mut rings), Ok(count) if count == rings.len()) {}
+        self.bell.clear();
         // What came meanwhile may have rung before.
         if !self.waiting.is_empty() || self.closed.is_cancelled() {
-            ring(&self.bell);
+            self.bell.wake();
         }
     }
 
@@ -184,7 +168,7 @@ impl Queue {
     /// Waits until the bell or the cancel handle is rung, or a signal comes.
     fn poll(&self, at_most: Option<Duration>, cancel: Option<&Interrupt>) -> Result<(), Error> {
         let at_most = at_most.and_then(|at_most| Timespec::try_from(at_most).ok());
-        let rung = self.rung.as_fd();
+        let rung = self.bell.descriptor();
         let cancel = cancel.map_or(rung, Interrupt::descriptor);
         let mut descriptors = [rung, cancel].map(|of| PollFd::from_borrowed_fd(of, PollFlags::IN));
         match poll(&mut descriptors, at_most.as_ref()) {
@@ -200,7 +184,7 @@ impl Queue {
     fn close(&self) {
         self.closed.cancel();
         self.waiting.close();
-        ring(&self.bell);
+        self.bell.wake();
         self.dispatcher.join();
         while self.waiting.pop().is_some() {}
         // The drain announces no further record while unread ones wait.
@@ -214,7 +198,7 @@ impl Queue {
 /// As [`borrow`].
 pub(crate) unsafe fn queue(queue: *const quorate_queue_t) -> Result<Arc<Queue>, Error> {
     // SAFETY: as the caller promises.
-    let queue = Arc::clone(unsafe { borrow(queue) }?.queue.get()?);
+    let queue = Arc::clone(unsafe { borrow(queue) }?.get()?);
     if queue.closed.is_cancelled() {
         return Err(closed());
     }
@@ -239,9 +223,7 @@ pub unsafe extern "C" fn quorate_queue_open(
                     format!("cannot create a queue: {error}"),
                 )
             })?;
-            place.put(give(State {
-                queue: Inherited::new(Arc::new(made)),
-            }));
+            place.put(give(Inherited::new(Arc::new(made))));
             Ok(())
         })
     }
@@ -274,9 +256,8 @@ pub unsafe extern "C" fn quorate_queue_pause_until_freed(
 pub unsafe extern "C" fn quorate_queue_fd(queue: *const quorate_queue_t) -> i32 {
     plain(-1, || {
         // SAFETY: as the crate's page asks of every caller.
-        let state = unsafe { borrow(queue) };
-        let queue = state.and_then(|state| state.queue.get());
-        queue.map_or(-1, |queue| queue.rung.as_raw_fd())
+        let queue = unsafe { borrow(queue) }.and_then(Inherited::get);
+        queue.map_or(-1, |queue| queue.bell.descriptor().as_raw_fd())
     })
 }
 
@@ -364,7 +345,7 @@ pub unsafe extern "C" fn quorate_queue_close(
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
         entry(error, || {
-            borrow(queue)?.queue.get()?.close();
+            borrow(queue)?.get()?.close();
             Ok(())
         })
     }
@@ -378,7 +359,7 @@ pub unsafe extern "C" fn quorate_queue_free(queue: *mut *mut quorate_queue_t) {
         // SAFETY: as the crate's page asks of every caller.
         let state = unsafe { queue.as_ref().and_then(|&handle| peek(handle)) };
         // A reference of its own: the callback that `close` waits for may free the handle.
-        if let Some(open) = state.and_then(|state| state.queue.get().ok().cloned()) {
+        if let Some(open) = state.and_then(|state| state.get().ok().cloned()) {
             open.close();
         }
         // SAFETY: as above; and no callback runs any more, unless it is the caller.

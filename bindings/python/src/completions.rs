@@ -4,16 +4,17 @@
 //! would delay heartbeats. They put results here and write one byte to a socket, which the event
 //! loop watches; it then takes a whole batch.
 
+use std::os::fd::AsRawFd;
 use std::sync::Arc;
 
 use antidote::Mutex;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
+use quorate_bridge::wakeup::Wakeup;
 use quorate_bridge::{EventQueue, Inherited};
 
 use crate::errors::raise;
 use crate::operation::Slot;
-use crate::wakeup::Wakeup;
 
 /// More results than this cannot wait: each belongs to an operation somebody awaits, so the
 /// bound only ends a program that starts operations without end.
@@ -57,7 +58,7 @@ impl Completions {
 
     /// The descriptor that is readable while results wait.
     fn fileno(&self) -> i32 {
-        self.ready.fileno()
+        self.ready.descriptor().as_raw_fd()
     }
 
     /// The tickets of the operations that have finished since the last call. Each result stays in

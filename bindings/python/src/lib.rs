@@ -2,7 +2,7 @@
 //!
 //! Every operation of the client is here once; the package gives it a sync and an asyncio face.
 //! - [`client`]: the operations;
-//! - [`operation`], [`completions`], [`stream`], [`wakeup`]: how they are waited for, without the
+//! - [`operation`], [`completions`], [`stream`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
 //! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
 //! - [`queue`], [`barrier`], [`once`], [`schedule`], [`partitions`], [`config`]: the recipes, whose loop is [`runner`];
@@ -45,7 +45,6 @@ mod signals;
 mod stream;
 mod txn;
 mod values;
-mod wakeup;
 
 #[pymodule(gil_used = false)]
 mod _quorate {

@@ -5,15 +5,15 @@
 //! greenlet waits for that, and takes the records.
 
 use std::io;
+use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use pyo3::prelude::*;
 use quorate_bridge::fork::{MAX_DEPTH, depth};
+use quorate_bridge::wakeup::Wakeup;
 use quorate_bridge::{LogDrain, LogLevel};
-
-use crate::wakeup::Wakeup;
 
 static DRAIN: OnceLock<LogDrain> = OnceLock::new();
 
@@ -73,7 +73,7 @@ pub(crate) fn set_log_level(level: i32) {
 /// The descriptor that is readable while there are records.
 #[pyfunction]
 pub(crate) fn log_fileno() -> PyResult<i32> {
-    Ok(reader()?.wakeup.fileno())
+    Ok(reader()?.wakeup.descriptor().as_raw_fd())
 }
 
 /// Returns how many records were dropped, and the queued records. With `block`, waits until there

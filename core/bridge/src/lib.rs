@@ -16,6 +16,7 @@
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
 //! - [`tickets`]: picks as numbers, for hosts in which an object per pick costs too much;
 //! - [`events`]: handing events to a foreign event loop, bounded, one wake-up per batch;
+//! - [`wakeup`]: a descriptor that wakes that loop;
 //! - [`logs`]: handing log records to the host's own logging, in batches;
 //! - [`failure`]: panics as errors.
 
@@ -36,6 +37,7 @@ pub mod stream;
 pub mod tickets;
 pub mod views;
 pub mod wait;
+pub mod wakeup;
 
 pub use events::EventQueue;
 pub use exit::ClientId;
