@@ -5,8 +5,8 @@ use std::ptr;
 use std::sync::Arc;
 
 use antidote::Mutex;
-use futures::{FutureExt, StreamExt};
-use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
+use futures::StreamExt;
+use quorate::{Check, Error, InstanceUpdate, Registered, Registration};
 use quorate_bridge::Inherited;
 use quorate_bridge::serving::{Listed, hold};
 
@@ -271,16 +271,8 @@ pub unsafe extern "C" fn quorate_registration_update(
                     .then(|| labels(given.metadata, given.metadata_count))
                     .transpose()?,
             };
-            let id = state.id.clone();
-            let change = state.holding.using(
-                |registered| registered.update(update).boxed(),
-                move || {
-                    Error::new(
-                        ErrorCode::NotFound,
-                        format!("instance {id:?} was already deregistered"),
-                    )
-                },
-            )?;
+            let gone = format!("instance {:?} was already deregistered", state.id);
+            let change = state.holding.update(update, gone)?;
             complete(change, timeout_ms, cancel, drop)
         })
     }
@@ -361,12 +353,7 @@ pub unsafe extern "C" fn quorate_registration_check(
             let state = borrow(registration)?;
             let queue = queue::queue(queue)?;
             let interval = milliseconds(interval_ms, "interval_ms")?;
-            let checks = state
-                .holding
-                .ask(|registered| registered.checks(interval))?;
-            let checks = checks.ok_or_else(|| {
-                Error::new(ErrorCode::NotFound, "the instance was already deregistered")
-            })??;
+            let checks = state.holding.checks(interval)?;
             let question = Arc::clone(state.question.get()?);
             let events = checks.map(move |check| {
                 *question.lock() = Some(check);

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use antidote::Mutex;
 use futures::{FutureExt, StreamExt};
-use quorate::{Check, Error, ErrorCode, InstanceUpdate, Registered, Registration};
+use quorate::{Check, Error, InstanceUpdate, Registered, Registration};
+use quorate_bridge::registration::DEREGISTERED;
 use quorate_bridge::serving::{Listed, hold};
 
 use crate::arguments::{self, Optional, count, duration, nanos};
@@ -62,10 +63,6 @@ impl From<Listed> for Value {
     }
 }
 
-fn deregistered() -> Error {
-    Error::new(ErrorCode::NotFound, "the instance was already deregistered")
-}
-
 #[uniffi::export]
 impl RawRegistration {
     fn revision(&self) -> i64 {
@@ -100,17 +97,13 @@ impl RawRegistration {
             weight: weight.map(|weight| count("weight", weight)).transpose()?,
             metadata: metadata.map(|metadata| metadata.into_iter().collect()),
         };
-        operation(
-            self.0
-                .using(|registered| registered.update(update).boxed(), deregistered)?,
-        )
+        operation(self.0.update(update, DEREGISTERED.to_owned())?)
     }
 
     /// One item each time that the instance's health is to be checked.
     fn checks(&self, interval: i64) -> Result<Arc<RawStream>> {
-        let interval = duration("interval", interval)?;
-        let checks = self.0.ask(|registered| registered.checks(interval))?;
-        Ok(RawStream::new(checks.ok_or_else(deregistered)??.map(Ok)))
+        let checks = self.0.checks(duration("interval", interval)?)?;
+        Ok(RawStream::new(checks.map(Ok)))
     }
 
     fn deregister(&self) -> Result<i64> {

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use futures::{FutureExt, StreamExt};
+use futures::StreamExt;
 use napi::bindgen_prelude::{Null, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
+use quorate::{InstanceUpdate, Registered};
 use quorate_bridge::serving::{Listed, hold};
 
 use crate::arguments::{self, Text};
@@ -118,19 +118,8 @@ impl Registration {
     #[napi]
     pub fn checks(&self, interval_ms: f64) -> Result<Stream> {
         let interval = arguments::milliseconds(interval_ms)?;
-        let checks = self.holding.ask(|registered| registered.checks(interval));
-        let checks = checks.and_then(|checks| {
-            checks.unwrap_or_else(|| {
-                Err(Error::new(
-                    ErrorCode::NotFound,
-                    "the instance was already deregistered",
-                ))
-            })
-        });
-        Ok(Stream::new(
-            &self.deliveries,
-            checks.map_err(raise)?.map(Ok),
-        ))
+        let checks = self.holding.checks(interval).map_err(raise)?;
+        Ok(Stream::new(&self.deliveries, checks.map(Ok)))
     }
 
     /// Changes what is given.
@@ -147,16 +136,8 @@ impl Registration {
             weight: change.weight.map(arguments::weight).transpose()?,
             metadata: change.metadata.map(texts),
         };
-        let id = self.id.clone();
-        let updated = self.holding.using(
-            |registered| registered.update(update).boxed(),
-            move || {
-                Error::new(
-                    ErrorCode::NotFound,
-                    format!("instance \"{id}\" was already deregistered"),
-                )
-            },
-        );
+        let gone = format!("instance \"{}\" was already deregistered", self.id);
+        let updated = self.holding.update(update, gone);
         self.deliveries.call(env, cancel, updated)
     }
 }

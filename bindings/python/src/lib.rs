@@ -4,7 +4,7 @@
 //! - [`client`]: the operations;
 //! - [`operation`], [`completions`], [`stream`]: how they are waited for, without the
 //!   interpreter's lock ever being taken on one of the client's threads;
-//! - [`locks`], [`registration`], on [`holding`]: handles of what is held until given up;
+//! - [`locks`], [`registration`]: handles of what is held until given up;
 //! - [`queue`], [`barrier`], [`once`], [`schedule`], [`partitions`], [`config`]: the recipes, whose loop is [`runner`];
 //! - [`pick`], [`attempts`], [`admission`], on [`call`]: the hot paths of callers and providers;
 //! - [`arguments`], [`txn`], [`values`], [`errors`]: translation in both directions;
@@ -24,7 +24,7 @@ mod client;
 mod completions;
 mod config;
 mod errors;
-mod holding;
+
 mod json_rpc;
 mod limits;
 mod locks;

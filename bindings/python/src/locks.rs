@@ -1,14 +1,16 @@
 //! Guards and leases that are held, and fenced writes.
 
+use futures::FutureExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use quorate::lock::Fence;
 use quorate::runner::{Failure, Outcome, Work};
 use quorate::{ErrorCode, lease};
+use quorate_bridge::Holding;
 
 use crate::arguments::{Bytes, LeaseId, Seconds, duration};
 use crate::errors::raise;
-use crate::holding::{self, Holding};
+
 use crate::operation::{Operation, object};
 use crate::runner::PendingTurn;
 use crate::txn::{self, Compare, Op};
@@ -61,7 +63,7 @@ impl Guard {
     }
 
     fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        holding::wait_lost(&self.0.holding, timeout)
+        wait_lost(&self.0.holding, timeout)
     }
 
     fn unlock(&self) -> PyResult<Operation> {
@@ -178,18 +180,28 @@ impl Lease {
 impl Lease {
     /// Neither released nor lost, nor inherited by a fork.
     fn is_active(&self) -> bool {
-        self.holding.is_held_and(|held| !held.is_lost())
+        self.holding.ask(|held| !held.is_lost()) == Ok(Some(true))
     }
 
     fn is_lost(&self) -> PyResult<bool> {
-        self.holding.is_lost()
+        self.holding.is_lost().map_err(raise)
     }
 
     fn wait_lost(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        holding::wait_lost(&self.holding.0, timeout)
+        wait_lost(&self.holding, timeout)
     }
 
     fn revoke(&self) -> PyResult<Operation> {
-        self.holding.give_up(lease::Lease::revoke)
+        let revoked = self.holding.give_up(lease::Lease::revoke);
+        revoked.map(Operation::unit).map_err(raise)
     }
+}
+
+/// `True` when it is lost; `False` when the seconds are up or it was given up.
+pub(crate) fn wait_lost<T: Send + Sync + 'static>(
+    holding: &Holding<T>,
+    timeout: Option<Seconds>,
+) -> PyResult<Operation> {
+    let lost = holding.wait_lost(timeout.map(duration).transpose()?);
+    Ok(Operation::new(lost.map_err(raise)?.map(Ok), object))
 }

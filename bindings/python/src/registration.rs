@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use futures::{FutureExt, StreamExt};
+use futures::StreamExt;
 use pyo3::prelude::*;
-use quorate::{Error, ErrorCode, InstanceUpdate, Registered};
+use quorate::{InstanceUpdate, Registered};
 use quorate_bridge::Inherited;
 use quorate_bridge::serving::Listed;
 
 use crate::arguments::{self, Seconds, duration};
 use crate::errors::raise;
-use crate::holding::Holding;
+use crate::locks::wait_lost;
 use crate::operation::Operation;
 use crate::stream::Stream;
 
@@ -68,7 +68,7 @@ pub(crate) struct Registration {
     /// Why consumers may be unable to call the address.
     #[pyo3(get)]
     warning: Option<String>,
-    holding: Holding<Registered>,
+    holding: Listed,
 }
 
 impl Registration {
@@ -80,7 +80,7 @@ impl Registration {
             service: registered.service().name().to_owned(),
             address: registered.address().to_owned(),
             warning: registered.warning().map(str::to_owned),
-            holding: Holding(listed.clone()),
+            holding: listed.clone(),
         });
         handle.ok()?
     }
@@ -89,24 +89,25 @@ impl Registration {
 #[pymethods]
 impl Registration {
     fn revision(&self) -> PyResult<u64> {
-        Ok(self.holding.ask(Registered::revision)?.unwrap_or(0))
+        let revision = self.holding.ask(Registered::revision).map_err(raise)?;
+        Ok(revision.unwrap_or(0))
     }
 
     /// Neither deregistered nor evicted, nor inherited by a fork, and its client is open.
     fn is_active(&self) -> bool {
-        self.holding.is_held_and(Registered::is_active)
+        self.holding.ask(Registered::is_active) == Ok(Some(true))
     }
 
     /// Why somebody else removed it, if so.
     fn evicted(&self) -> PyResult<Option<&'static str>> {
-        let reason = self.holding.ask(Registered::evicted)?.flatten();
-        Ok(reason.map(|reason| reason.name()))
+        let reason = self.holding.ask(Registered::evicted).map_err(raise)?;
+        Ok(reason.flatten().map(|reason| reason.name()))
     }
 
     /// `True` when somebody else takes it away; `False` when the seconds are up or it was
     /// deregistered.
     fn wait_evicted(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
-        crate::holding::wait_lost(&self.holding.0, timeout)
+        wait_lost(&self.holding, timeout)
     }
 
     fn update(
@@ -120,35 +121,20 @@ impl Registration {
             weight: weight.map(arguments::weight).transpose()?,
             metadata,
         };
-        let id = self.id.clone();
-        self.holding.using(
-            |registered| registered.update(update).boxed(),
-            move || {
-                Error::new(
-                    ErrorCode::NotFound,
-                    format!("instance \"{id}\" was already deregistered"),
-                )
-            },
-        )
+        let gone = format!("instance \"{}\" was already deregistered", self.id);
+        let updated = self.holding.update(update, gone);
+        updated.map(Operation::unit).map_err(raise)
     }
 
     /// The questions whether it is healthy.
     fn checks(&self, interval: Seconds) -> PyResult<Stream> {
-        let interval = duration(interval)?;
-        let checks = self.holding.ask(|registered| registered.checks(interval))?;
-        let checks = checks
-            .unwrap_or_else(|| {
-                Err(Error::new(
-                    ErrorCode::NotFound,
-                    "the instance was already deregistered",
-                ))
-            })
-            .map_err(raise)?;
-        Ok(Check::stream(checks))
+        let checks = self.holding.checks(duration(interval)?);
+        checks.map(Check::stream).map_err(raise)
     }
 
     fn deregister(&self) -> PyResult<Operation> {
-        self.holding.give_up(Registered::deregister)
+        let deregistered = self.holding.give_up(Registered::deregister);
+        deregistered.map(Operation::unit).map_err(raise)
     }
 }
 

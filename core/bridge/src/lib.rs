@@ -11,6 +11,7 @@
 //! - [`polling`]: polling for a thread that has a small stack, or is exiting;
 //! - [`holding`]: what is held until it is given up, once;
 //! - [`guard`]: the guard of any recipe, and the completion of its job;
+//! - [`registration`]: the calls on a held registration;
 //! - [`serving`]: a web server's registration and drain;
 //! - [`views`]: the host's objects for each service's latest view;
 //! - [`stream`]: items read one by one, none lost with a cancelled reader;
@@ -29,6 +30,7 @@ pub mod holding;
 pub mod lease;
 pub mod logs;
 pub mod polling;
+pub mod registration;
 pub mod runtime;
 pub mod serving;
 mod signal_pipe;
