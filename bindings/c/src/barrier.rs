@@ -2,6 +2,9 @@
 
 use std::ffi::c_char;
 
+use quorate::barrier::DoubleBarrier;
+use quorate_bridge::Optional;
+
 use crate::arguments::{place, text, timeout, write_optional};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
@@ -126,10 +129,8 @@ pub unsafe extern "C" fn quorate_double_barrier_enter(
         entry(error, || {
             let place = place(participant, "participant")?;
             let barrier = self::client(client)?.double_barrier(text(name, "name")?, count);
-            let mut barrier = barrier.ttl(lock::ttl(options)?);
-            if let Some(timeout) = timeout(timeout_ms) {
-                barrier = barrier.timeout(timeout);
-            }
+            let barrier = barrier.ttl(lock::ttl(options)?);
+            let barrier = barrier.with(timeout(timeout_ms), DoubleBarrier::timeout);
             let work = async move { barrier.enter().await };
             complete(work, -1, cancel, |entered| {
                 place.put(lock::handle(entered.into_guard(), Kind::Participant));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::{FutureExt, StreamExt};
 use quorate::Error;
 use quorate::config::{Config, ConfigRequest, ConfigSnapshot};
-use quorate_bridge::Inherited;
+use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{self, Options, initialise, invalid, place, text, timeout};
 use crate::callback_thread::CallbackThread;
@@ -198,17 +198,11 @@ unsafe fn request(
     timeout_ms: i64,
 ) -> Result<ConfigRequest, Error> {
     // SAFETY: as the caller promises.
-    let mut request = unsafe { self::client(client)?.config(text(prefix, "prefix")?) };
-    if options.document != 0 {
-        request = request.document();
-    }
-    if options.json != 0 {
-        request = request.json();
-    }
-    if let Some(timeout) = timeout(timeout_ms) {
-        request = request.timeout(timeout);
-    }
-    Ok(request)
+    let request = unsafe { self::client(client)?.config(text(prefix, "prefix")?) };
+    Ok(request
+        .with_flag(options.document != 0, ConfigRequest::document)
+        .with_flag(options.json != 0, ConfigRequest::json)
+        .with(timeout(timeout_ms), ConfigRequest::timeout))
 }
 
 fn handle(config: Config, validating: CallbackThread, is_pulled: bool) -> *mut quorate_config_t {

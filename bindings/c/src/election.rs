@@ -5,6 +5,7 @@ use std::ffi::{c_char, c_void};
 use bumpalo::Bump;
 use quorate::Error;
 use quorate::election::{Election, Leader};
+use quorate_bridge::Optional;
 
 use crate::arguments::{bytes, place, text, timeout};
 use crate::cancel::quorate_cancel_t;
@@ -64,11 +65,9 @@ pub unsafe extern "C" fn quorate_campaign(
     unsafe {
         entry(error, || {
             let place = place(leadership, "leadership")?;
-            let mut election = request(client, election, options)?;
+            let election = request(client, election, options)?;
             let value = bytes(value, value_size, "value")?.to_vec();
-            if let Some(timeout) = timeout(timeout_ms) {
-                election = election.timeout(timeout);
-            }
+            let election = election.with(timeout(timeout_ms), Election::timeout);
             // The election keeps the time, as it also withdraws.
             let work = async move { election.campaign(value).await };
             complete(work, -1, cancel, |leads| {

@@ -6,6 +6,7 @@ use std::ptr;
 use bumpalo::Bump;
 use quorate::Error;
 use quorate::kv::{KeyValue, Order, PutOptions, PutResult, RangeOptions, RangeResult, SortBy};
+use quorate_bridge::Optional;
 
 use crate::arguments::{self, Options, bytes, choice, initialise, place, write_optional};
 use crate::cancel::quorate_cancel_t;
@@ -108,11 +109,7 @@ pub(crate) unsafe fn put_options(
     // SAFETY: as the caller promises.
     let options = unsafe { arguments::options(options) }?;
     let put = PutOptions::new().lease(options.lease);
-    Ok(if options.previous != 0 {
-        put.previous()
-    } else {
-        put
-    })
+    Ok(put.with_flag(options.previous != 0, PutOptions::previous))
 }
 
 /// What a write did. More fields may follow in a newer library.
@@ -201,10 +198,9 @@ pub unsafe extern "C" fn quorate_get(
         entry(error, || {
             let place = place(found, "key-value")?;
             let client = self::client(client)?.clone();
-            let mut options = RangeOptions::key(bytes(key, key_size, "key")?).revision(revision);
-            if serializable {
-                options = options.serializable();
-            }
+            let options = RangeOptions::key(bytes(key, key_size, "key")?)
+                .revision(revision)
+                .with_flag(serializable, RangeOptions::serializable);
             let work = async move { client.range(options).await };
             complete(work, timeout_ms, cancel, |read| {
                 if let Some(kv) = read.kvs.first() {
@@ -344,21 +340,14 @@ pub(crate) unsafe fn range_options(
     } else {
         Order::Ascending
     };
-    let mut options = RangeOptions::select(prefix, start, end)?
+    Ok(RangeOptions::select(prefix, start, end)?
         .limit(given.limit)
         .revision(given.revision)
         .max_create_revision(given.max_create_revision)
-        .sort(by, order);
-    if given.keys_only != 0 {
-        options = options.keys_only();
-    }
-    if given.count_only != 0 {
-        options = options.count_only();
-    }
-    if given.serializable != 0 {
-        options = options.serializable();
-    }
-    Ok(options)
+        .sort(by, order)
+        .with_flag(given.keys_only != 0, RangeOptions::keys_only)
+        .with_flag(given.count_only != 0, RangeOptions::count_only)
+        .with_flag(given.serializable != 0, RangeOptions::serializable))
 }
 
 /// The records read. More fields may follow in a newer library.

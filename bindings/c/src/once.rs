@@ -6,6 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use quorate::once::Once;
 use quorate::{Error, ErrorCode};
+use quorate_bridge::Optional;
 
 use crate::arguments::{invalid, milliseconds, place, text, timeout, write_optional};
 use crate::cancel::{block, quorate_cancel_t};
@@ -37,11 +38,8 @@ unsafe fn request(
     // SAFETY: as the caller promises.
     unsafe {
         let once = self::client(client)?.once(text(name, "name")?, scheduled);
-        let mut once = once.ttl(lock::ttl(options)?).limits(lock::limits(options)?);
-        if let Some(timeout) = timeout(timeout_ms) {
-            once = once.timeout(timeout);
-        }
-        Ok(once)
+        let once = once.ttl(lock::ttl(options)?).limits(lock::limits(options)?);
+        Ok(once.with(timeout(timeout_ms), Once::timeout))
     }
 }
 

@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::ptr;
 
 use quorate::{Algorithm, Builder, Client, Error, Instance, InstanceStatus};
+use quorate_bridge::Optional;
 use quorate_types::Ttl;
 
 use crate::arguments::{
@@ -310,51 +311,37 @@ pub(crate) unsafe fn builder(options: *const quorate_client_options_t) -> Result
         for (service, selector) in labels(options.selectors, options.selector_count)? {
             builder = builder.selector(service, selector);
         }
-        if let Some(namespace) = optional_text(options.default_namespace, "default_namespace")? {
-            builder = builder.namespace(namespace);
-        }
-        if let Some(directory) = optional_path(options.cache_dir) {
-            builder = builder.cache_dir(directory);
-        }
-        if let Some(file) = optional_path(options.tls_ca) {
-            builder = builder.tls_ca(file);
-        }
-        if let Some(file) = optional_path(options.tls_cert) {
-            builder = builder.tls_cert(file);
-        }
-        if let Some(file) = optional_path(options.tls_key) {
-            builder = builder.tls_key(file);
-        }
-        if let Some(value) = optional_text(options.tls_server_name, "tls_server_name")? {
-            builder = builder.tls_server_name(value);
-        }
-        if let Some(file) = optional_path(options.credentials) {
-            builder = builder.credentials(file);
-        }
-        if let Some(value) = optional_text(options.user, "user")? {
-            builder = builder.user(value);
-        }
-        if let Some(value) = optional_text(options.password, "password")? {
-            builder = builder.password(value);
-        }
-        if let Some(file) = optional_path(options.password_file) {
-            builder = builder.password_file(file);
-        }
-        if let Some(value) = optional_text(options.token, "token")? {
-            builder = builder.token(value);
-        }
-        if let Some(file) = optional_path(options.backup_credentials) {
-            builder = builder.backup_credentials(file);
-        }
-        if let Some(caller) = optional_text(options.caller, "caller")? {
-            builder = builder.caller(caller);
-        }
-        if let Some(zone) = optional_text(options.zone, "zone")? {
-            builder = builder.zone(zone);
-        }
-        if let Some(name) = optional_text(options.client_name, "client_name")? {
-            builder = builder.client_name(name);
-        }
+        builder = builder
+            .with(
+                optional_text(options.default_namespace, "default_namespace")?,
+                Builder::namespace,
+            )
+            .with(optional_path(options.cache_dir), Builder::cache_dir)
+            .with(optional_path(options.tls_ca), Builder::tls_ca)
+            .with(optional_path(options.tls_cert), Builder::tls_cert)
+            .with(optional_path(options.tls_key), Builder::tls_key)
+            .with(
+                optional_text(options.tls_server_name, "tls_server_name")?,
+                Builder::tls_server_name,
+            )
+            .with(optional_path(options.credentials), Builder::credentials)
+            .with(optional_text(options.user, "user")?, Builder::user)
+            .with(
+                optional_text(options.password, "password")?,
+                Builder::password,
+            )
+            .with(optional_path(options.password_file), Builder::password_file)
+            .with(optional_text(options.token, "token")?, Builder::token)
+            .with(
+                optional_path(options.backup_credentials),
+                Builder::backup_credentials,
+            )
+            .with(optional_text(options.caller, "caller")?, Builder::caller)
+            .with(optional_text(options.zone, "zone")?, Builder::zone)
+            .with(
+                optional_text(options.client_name, "client_name")?,
+                Builder::client_name,
+            );
         for setting in array(options.balancer, options.balancer_count, "settings")? {
             let name = text(setting.name, "name of a balancer setting")?;
             builder = builder.balancer_setting(name, setting.value);
@@ -407,12 +394,9 @@ unsafe fn instance(given: &quorate_static_instance_t) -> Result<Instance, Error>
         if let Some(id) = optional_text(options.id, "id")? {
             instance.id = id.to_owned();
         }
-        instance.zone = optional_text(options.zone, "zone")?
-            .unwrap_or_default()
-            .to_owned();
-        instance.version = optional_text(options.version, "version")?
-            .unwrap_or_default()
-            .to_owned();
+        let or_empty = |pointer, what| optional_text(pointer, what).map(Option::unwrap_or_default);
+        instance.zone = or_empty(options.zone, "zone")?.to_owned();
+        instance.version = or_empty(options.version, "version")?.to_owned();
         instance.metadata = labels(options.metadata, options.metadata_count)?;
         instance.weight = arguments::weight(options.weight)?;
         instance.status = status(options.status)?;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 use quorate::Error;
 use quorate::partitions::{DEFAULT_HANDOVER_TIMEOUT, Partitions, Tenure};
 use quorate::runner::Subject;
-use quorate_bridge::Inherited;
+use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{
     self, Options, QUORATE_UNSET, bytes, initialise, invalid, milliseconds, optional_number,
@@ -128,16 +128,10 @@ pub unsafe extern "C" fn quorate_partitions_open(
                     given.handover_timeout_ms,
                     "handover_timeout_ms",
                 )?)
-                .limits(hold_check::limits(given.max_hold_ms, given.check)?);
-            if let Some(count) = optional_number(given.count, "count")? {
-                group = group.count(count);
-            }
-            if let Some(weight) = optional_number(given.weight, "weight")? {
-                group = group.weight(weight);
-            }
-            if let Some(worker) = optional_text(given.worker, "worker")? {
-                group = group.worker(worker);
-            }
+                .limits(hold_check::limits(given.max_hold_ms, given.check)?)
+                .with(optional_number(given.count, "count")?, Partitions::count)
+                .with(optional_number(given.weight, "weight")?, Partitions::weight)
+                .with(optional_text(given.worker, "worker")?, Partitions::worker);
             if let Some(grace) = optional_number(given.grace_ms, "grace_ms")? {
                 group = group.grace(milliseconds(grace, "grace_ms")?);
             }

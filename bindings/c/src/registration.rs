@@ -7,8 +7,8 @@ use std::sync::Arc;
 use antidote::Mutex;
 use futures::StreamExt;
 use quorate::{Check, Error, InstanceUpdate, Registered, Registration};
-use quorate_bridge::Inherited;
 use quorate_bridge::serving::{Listed, hold};
+use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{
     self, Options, initialise, labels, milliseconds, optional_text, place, quorate_label_t, text,
@@ -65,10 +65,8 @@ pub(crate) unsafe fn wanted(
             .zone(optional_text(options.zone, "zone")?.unwrap_or_default())
             .version(optional_text(options.version, "version")?.unwrap_or_default())
             .status(status(options.status)?)
-            .ttl(milliseconds(options.ttl_ms, "ttl_ms")?);
-        if let Some(id) = optional_text(options.id, "id")? {
-            wanted = wanted.id(id);
-        }
+            .ttl(milliseconds(options.ttl_ms, "ttl_ms")?)
+            .with(optional_text(options.id, "id")?, Registration::id);
         for (key, value) in labels(options.metadata, options.metadata_count)? {
             wanted = wanted.metadata(key, value);
         }

@@ -8,7 +8,8 @@ use std::time::UNIX_EPOCH;
 use bumpalo::Bump;
 use quorate::queue::{DEFAULT_MAX_RETRY_DELAY, DEFAULT_RETRY_DELAY};
 use quorate::runner::Subject;
-use quorate::schedule::{DEFAULT_GRACE, DEFAULT_TTL};
+use quorate::schedule::{DEFAULT_GRACE, DEFAULT_TTL, Schedule};
+use quorate_bridge::Optional;
 
 use crate::arguments::{self, Options, initialise, invalid, milliseconds, optional_text, text};
 use crate::call::lossy;
@@ -207,17 +208,13 @@ pub unsafe extern "C" fn quorate_run_schedule(
         entry(error, || {
             let job = job.ok_or_else(|| invalid("the job is NULL"))?;
             let given = arguments::options(options)?;
-            let mut schedule = self::client(client)?
+            let schedule = self::client(client)?
                 .schedule(text(name, "name")?, text(when, "schedule")?)
                 .grace(milliseconds(given.grace_ms, "grace_ms")?)
                 .ttl(milliseconds(given.ttl_ms, "ttl_ms")?)
-                .limits(hold_check::limits(given.max_hold_ms, given.check)?);
-            if let Some(zone) = optional_text(given.zone, "zone")? {
-                schedule = schedule.zone(zone);
-            }
-            if given.overlap != 0 {
-                schedule = schedule.overlap();
-            }
+                .limits(hold_check::limits(given.max_hold_ms, given.check)?)
+                .with(optional_text(given.zone, "zone")?, Schedule::zone)
+                .with_flag(given.overlap != 0, Schedule::overlap);
             // Unoptimized, reading a time zone overflows a small stack.
             let runner = block_for(async { schedule.runner() }, None, None)?;
             let job = move |run, subject: &Subject| {

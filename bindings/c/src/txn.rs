@@ -7,6 +7,7 @@ use antidote::Mutex;
 use bumpalo::Bump;
 use quorate::Error;
 use quorate::kv::{Compare, Comparison, Op, OpResult, Txn, TxnResult};
+use quorate_bridge::Optional;
 
 use crate::arguments::{bytes, choice, place};
 use crate::cancel::quorate_cancel_t;
@@ -105,11 +106,7 @@ unsafe fn add_condition(
     condition: Compare,
     prefix: bool,
 ) -> Result<(), Error> {
-    let condition = if prefix {
-        condition.prefix()
-    } else {
-        condition
-    };
+    let condition = condition.with_flag(prefix, Compare::prefix);
     // SAFETY: as the caller promises.
     let mut txn = unsafe { borrow(txn) }?.lock();
     *txn = std::mem::take(&mut *txn).when([condition]);

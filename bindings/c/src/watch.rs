@@ -10,7 +10,7 @@ use futures::{Stream, StreamExt, stream};
 use quorate::watch::WatchOptions;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::lease::RuntimeLease;
-use quorate_bridge::{Inherited, defect};
+use quorate_bridge::{Inherited, Optional, defect};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -278,13 +278,10 @@ pub unsafe extern "C" fn quorate_watch(
                 return Err(invalid("start_revision must not be negative"));
             }
             let queue = queue::queue(queue)?;
-            let mut options = WatchOptions::new().start_revision(given.start_revision);
-            if given.prefix != 0 {
-                options = options.prefix();
-            }
-            if given.previous != 0 {
-                options = options.previous();
-            }
+            let options = WatchOptions::new()
+                .start_revision(given.start_revision)
+                .with_flag(given.prefix != 0, WatchOptions::prefix)
+                .with_flag(given.previous != 0, WatchOptions::previous);
             let watch = block_for(runtime::until_exit(client.watch(key, options)), None, None)?;
             let runtime = runtime::handle()?;
             let _inside = runtime.enter();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate::Error;
+use quorate_bridge::Optional;
 use quorate_types::input;
 
 use crate::error::invalid;
@@ -26,26 +27,15 @@ pub(crate) fn nanos(duration: Duration) -> i64 {
     duration.as_nanos().try_into().unwrap_or(i64::MAX)
 }
 
-/// Optional arguments for the core's builders.
-pub(crate) trait Optional: Sized {
-    fn with<T>(self, value: Option<T>, set: impl FnOnce(Self, T) -> Self) -> Self {
-        match value {
-            Some(value) => set(self, value),
-            None => self,
-        }
-    }
-
-    fn with_flag(self, flag: bool, set: impl FnOnce(Self) -> Self) -> Self {
-        if flag { set(self) } else { self }
-    }
-
+/// Optional durations and counts for the core's builders.
+pub(crate) trait Numbers: Optional {
     fn with_duration(
         self,
         name: &str,
         nanos: Option<i64>,
         set: impl FnOnce(Self, Duration) -> Self,
     ) -> Result<Self, Error> {
-        Ok(self.with(nanos.map(|nanos| duration(name, nanos)).transpose()?, set))
+        self.try_with(nanos, |nanos| duration(name, nanos), set)
     }
 
     fn with_count<T: TryFrom<u64>>(
@@ -54,8 +44,8 @@ pub(crate) trait Optional: Sized {
         value: Option<i64>,
         set: impl FnOnce(Self, T) -> Self,
     ) -> Result<Self, Error> {
-        Ok(self.with(value.map(|value| count(name, value)).transpose()?, set))
+        self.try_with(value, |value| count(name, value), set)
     }
 }
 
-impl<B> Optional for B {}
+impl<B> Numbers for B {}

@@ -8,7 +8,7 @@ use quorate::lock::HoldLimits;
 use quorate::{Algorithm, Builder, Client, Closing, Error, ServerStatus};
 
 use crate::RUNTIMES;
-use crate::arguments::Optional;
+use crate::arguments::Numbers;
 use crate::discovery::RawInstance;
 use crate::error::{RawFailure, Result, invalid};
 use crate::operation::operation;

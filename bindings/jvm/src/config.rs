@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use quorate::config::{Config, ConfigRequest, ConfigSnapshot};
+use quorate_bridge::Optional;
 
-use crate::arguments::{Optional, nanos};
+use crate::arguments::{Numbers, nanos};
 use crate::client::RawClient;
 use crate::error::{RawFailure, Result};
 use crate::operation::operation;

@@ -9,8 +9,9 @@ use quorate::kv::{
 };
 use quorate::lock::Fence;
 use quorate::watch::{EventKind, WatchBatch, WatchOptions};
+use quorate_bridge::Optional;
 
-use crate::arguments::{Optional, count};
+use crate::arguments::count;
 use crate::client::RawClient;
 use crate::error::{Result, invalid};
 use crate::operation::operation;

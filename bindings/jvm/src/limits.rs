@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use quorate::lock::HoldLimits;
 
-use crate::arguments::{Optional, duration};
+use crate::arguments::{Numbers, duration};
 use crate::client::RawClient;
 use crate::error::Result;
 use crate::stream::RawStream;

@@ -2,9 +2,10 @@
 
 use quorate::Error;
 use quorate::partitions::Partitions;
+use quorate_bridge::Optional;
 
 use crate::RUNTIMES;
-use crate::arguments::{self, Optional};
+use crate::arguments::{self, Numbers};
 use crate::client::RawClient;
 use crate::discovery::RawInstance;
 use crate::error::Result;

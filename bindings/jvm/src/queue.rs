@@ -1,9 +1,10 @@
 //! Work queues.
 
 use quorate::queue::{Item, ItemOptions, Queue, QueueStatus};
+use quorate_bridge::Optional;
 
 use crate::RUNTIMES;
-use crate::arguments::{self, Optional, count};
+use crate::arguments::{self, Numbers, count};
 use crate::client::RawClient;
 use crate::error::Result;
 use crate::operation::operation;

@@ -8,9 +8,9 @@ use quorate::election::{Election, Leader};
 use quorate::lease::LeaseInfo;
 use quorate::lock::{DEFAULT_TTL, LockRequest};
 use quorate::once::{Once, Run};
-use quorate_bridge::Granted;
+use quorate_bridge::{Granted, Optional};
 
-use crate::arguments::{self, Optional, count, duration, nanos};
+use crate::arguments::{self, Numbers, count, duration, nanos};
 use crate::client::RawClient;
 use crate::error::{Result, invalid};
 use crate::operation::operation;

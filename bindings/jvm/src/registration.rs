@@ -6,10 +6,11 @@ use std::sync::Arc;
 use antidote::Mutex;
 use futures::{FutureExt, StreamExt};
 use quorate::{Check, Error, InstanceUpdate, Registered, Registration};
+use quorate_bridge::Optional;
 use quorate_bridge::registration::DEREGISTERED;
 use quorate_bridge::serving::{Listed, hold};
 
-use crate::arguments::{self, Optional, count, duration, nanos};
+use crate::arguments::{self, count, duration, nanos};
 use crate::client::RawClient;
 use crate::discovery::RawInstance;
 use crate::error::Result;

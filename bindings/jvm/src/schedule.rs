@@ -2,9 +2,10 @@
 
 use quorate::Error;
 use quorate::schedule::Schedule;
+use quorate_bridge::Optional;
 
 use crate::RUNTIMES;
-use crate::arguments::Optional;
+use crate::arguments::Numbers;
 use crate::client::RawClient;
 use crate::error::Result;
 use crate::runner::RawRunner;

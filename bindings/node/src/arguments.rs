@@ -5,7 +5,7 @@ use std::time::Duration;
 use napi::bindgen_prelude::{BigInt, FromNapiValue, Uint8ArraySlice, Utf16String};
 use napi::{Status, ValueType, sys};
 use napi_derive::napi;
-use quorate::{Outcome, PickOptions};
+use quorate::{InstanceStatus, Outcome, PickOptions};
 use quorate_types::input;
 
 use crate::errors::{Result, invalid, raise};
@@ -16,6 +16,12 @@ const MAX_SAFE: f64 = 9_007_199_254_740_991.0;
 /// Text, which must be well-formed: a half of a surrogate pair has no UTF-8, and must not become
 /// another text on the quiet.
 pub struct Text(pub(crate) String);
+
+impl From<Text> for String {
+    fn from(text: Text) -> Self {
+        text.0
+    }
+}
 
 impl FromNapiValue for Text {
     unsafe fn from_napi_value(env: sys::napi_env, value: sys::napi_value) -> napi::Result<Self> {
@@ -152,6 +158,10 @@ pub(crate) fn whole(what: &str, number: f64) -> Result<i64> {
     }
 }
 
+pub(crate) fn revision(number: f64) -> Result<i64> {
+    whole("revision", number)
+}
+
 /// A whole number that fits in `T`.
 pub(crate) fn count<T: TryFrom<i64>>(what: &str, number: f64) -> Result<T> {
     T::try_from(whole(what, number)?).map_err(|_| invalid(format!("{what} {number} is too large")))
@@ -165,6 +175,10 @@ pub(crate) fn sixteen_bits(what: &str, number: f64) -> Result<u16> {
 
 pub(crate) fn weight(weight: f64) -> Result<u16> {
     sixteen_bits("weight", weight)
+}
+
+pub(crate) fn status(name: String) -> Result<InstanceStatus> {
+    name.parse().map_err(raise)
 }
 
 pub(crate) fn limit(limit: f64) -> Result<u32> {

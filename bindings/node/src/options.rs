@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use napi::Either;
 use napi_derive::napi;
-use quorate::{Builder, Client};
+use quorate::{Builder, Client, Registration};
+use quorate_bridge::Optional;
 use quorate_types::Ttl;
 
 use crate::arguments::{self, Text, milliseconds};
@@ -75,57 +76,34 @@ impl CoreOptions {
             .backup_endpoints(self.backup_endpoints.unwrap_or_default())
             .ignore_policies(self.ignore_policies.unwrap_or_default())
             .admit_without_policy(self.admit_without_policy.unwrap_or_default())
-            .majority(self.majority.unwrap_or_default());
-        if let Some(value) = self.caller {
-            builder = builder.caller(value);
-        }
-        if let Some(value) = self.zone {
-            builder = builder.zone(value);
-        }
-        if let Some(value) = self.tls_ca {
-            builder = builder.tls_ca(value);
-        }
-        if let Some(value) = self.tls_cert {
-            builder = builder.tls_cert(value);
-        }
-        if let Some(value) = self.tls_key {
-            builder = builder.tls_key(value);
-        }
-        if let Some(value) = self.tls_server_name {
-            builder = builder.tls_server_name(value);
-        }
-        if let Some(value) = self.credentials {
-            builder = builder.credentials(value);
-        }
-        if let Some(value) = self.user {
-            builder = builder.user(value);
-        }
-        if let Some(value) = self.password {
-            builder = builder.password(value);
-        }
-        if let Some(value) = self.password_file {
-            builder = builder.password_file(value);
-        }
-        if let Some(value) = self.token {
-            builder = builder.token(value);
-        }
-        if let Some(value) = self.backup_credentials {
-            builder = builder.backup_credentials(value);
-        }
+            .majority(self.majority.unwrap_or_default())
+            .with(self.caller, Builder::caller)
+            .with(self.zone, Builder::zone)
+            .with(self.tls_ca, Builder::tls_ca)
+            .with(self.tls_cert, Builder::tls_cert)
+            .with(self.tls_key, Builder::tls_key)
+            .with(self.tls_server_name, Builder::tls_server_name)
+            .with(self.credentials, Builder::credentials)
+            .with(self.user, Builder::user)
+            .with(self.password, Builder::password)
+            .with(self.password_file, Builder::password_file)
+            .with(self.token, Builder::token)
+            .with(self.backup_credentials, Builder::backup_credentials)
+            .with(self.namespace, Builder::namespace)
+            .with(self.cache_dir, Builder::cache_dir)
+            .try_with(
+                self.request_timeout_ms,
+                milliseconds,
+                Builder::request_timeout,
+            )?
+            .try_with(
+                self.connect_timeout_ms,
+                milliseconds,
+                Builder::connect_timeout,
+            )?
+            .with(self.client_name, Builder::client_name);
         for (service, selector) in self.selectors.unwrap_or_default() {
             builder = builder.selector(service, selector);
-        }
-        if let Some(namespace) = self.namespace {
-            builder = builder.namespace(namespace);
-        }
-        if let Some(directory) = self.cache_dir {
-            builder = builder.cache_dir(directory);
-        }
-        if let Some(timeout) = self.request_timeout_ms {
-            builder = builder.request_timeout(milliseconds(timeout)?);
-        }
-        if let Some(timeout) = self.connect_timeout_ms {
-            builder = builder.connect_timeout(milliseconds(timeout)?);
         }
         if let Some(name) = self.algorithm {
             let algorithm = name.parse::<quorate::Algorithm>();
@@ -136,9 +114,6 @@ impl CoreOptions {
                 Either::A(number) => builder.balancer_setting(name, number),
                 Either::B(text) => builder.balancer_setting_text(name, &text),
             };
-        }
-        if let Some(name) = self.client_name {
-            builder = builder.client_name(name);
         }
         for (service, instances) in self.static_instances.unwrap_or_default() {
             let instances = instances.into_iter().map(InstanceDescription::instance);
@@ -176,28 +151,16 @@ pub struct InstanceDescription {
 }
 
 impl InstanceDescription {
-    pub(crate) fn registration(self, service: String) -> Result<quorate::Registration> {
-        let mut registration = quorate::Registration::new(service, self.address.0);
-        if let Some(id) = self.id {
-            registration = registration.id(id.0);
-        }
-        if let Some(weight) = self.weight {
-            registration = registration.weight(arguments::weight(weight)?);
-        }
-        if let Some(zone) = self.zone {
-            registration = registration.zone(zone.0);
-        }
-        if let Some(version) = self.version {
-            registration = registration.version(version.0);
-        }
+    pub(crate) fn registration(self, service: String) -> Result<Registration> {
+        let mut registration = Registration::new(service, self.address.0)
+            .with(self.id, Registration::id)
+            .try_with(self.weight, arguments::weight, Registration::weight)?
+            .with(self.zone, Registration::zone)
+            .with(self.version, Registration::version)
+            .try_with(self.status, arguments::status, Registration::status)?
+            .try_with(self.ttl_ms, milliseconds, Registration::ttl)?;
         for (key, value) in self.metadata.unwrap_or_default() {
             registration = registration.metadata(key, value.0);
-        }
-        if let Some(status) = self.status {
-            registration = registration.status(status.parse().map_err(raise)?);
-        }
-        if let Some(ttl) = self.ttl_ms {
-            registration = registration.ttl(milliseconds(ttl)?);
         }
         Ok(registration)
     }
@@ -214,7 +177,7 @@ impl InstanceDescription {
         instance.version = self.version.map(|version| version.0).unwrap_or_default();
         instance.metadata = texts(self.metadata.unwrap_or_default());
         if let Some(status) = self.status {
-            instance.status = status.parse().map_err(raise)?;
+            instance.status = arguments::status(status)?;
         }
         if let Some(ttl) = self.ttl_ms {
             instance.ttl = Ttl::from_duration(milliseconds(ttl)?).map_err(raise)?;

@@ -3,7 +3,8 @@
 use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::partitions;
+use quorate::partitions::{self, Partitions as Group};
+use quorate_bridge::Optional;
 
 use crate::arguments::{self, Bytes, Hash, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, give};
@@ -33,35 +34,27 @@ pub struct PartitionSettings {
 
 /// A group of partitions.
 #[napi]
-pub struct Partitions(partitions::Partitions);
+pub struct Partitions(Group);
 
 impl Partitions {
-    pub(crate) fn new(
-        mut group: partitions::Partitions,
-        settings: PartitionSettings,
-    ) -> Result<Self> {
-        if let Some(count) = settings.count {
-            group = group.count(arguments::count("count", count)?);
-        }
-        if let Some(ttl) = settings.ttl_ms {
-            group = group.ttl(milliseconds(ttl)?);
-        }
-        if let Some(weight) = settings.weight {
-            group = group.weight(arguments::count("weight", weight)?);
-        }
-        if let Some(worker) = settings.worker {
-            group = group.worker(worker.0);
-        }
-        if let Some(grace) = settings.grace_ms {
-            group = group.grace(milliseconds(grace)?);
-        }
-        if let Some(timeout) = settings.handover_timeout_ms {
-            group = group.handover_timeout(milliseconds(timeout)?);
-        }
+    pub(crate) fn new(group: Group, settings: PartitionSettings) -> Result<Self> {
+        let count = |count| arguments::count("count", count);
+        let weight = |weight| arguments::count("weight", weight);
+        let group = group
+            .try_with(settings.count, count, Group::count)?
+            .try_with(settings.ttl_ms, milliseconds, Group::ttl)?
+            .try_with(settings.weight, weight, Group::weight)?
+            .with(settings.worker, Group::worker)
+            .try_with(settings.grace_ms, milliseconds, Group::grace)?
+            .try_with(
+                settings.handover_timeout_ms,
+                milliseconds,
+                Group::handover_timeout,
+            )?;
         Self::checked(group)
     }
 
-    fn checked(group: partitions::Partitions) -> Result<Self> {
+    fn checked(group: Group) -> Result<Self> {
         group.check().map_err(raise)?;
         Ok(Self(group))
     }

@@ -5,7 +5,9 @@ use std::rc::Rc;
 use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
-use quorate::{Error, queue};
+use quorate::Error;
+use quorate::queue::{self, ItemOptions, Queue as WorkQueue};
+use quorate_bridge::Optional;
 
 use crate::arguments::{Bytes, Text, count, milliseconds, sixteen_bits};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
@@ -49,20 +51,14 @@ pub struct ItemDescription {
 }
 
 impl ItemDescription {
-    fn into_item(self, traceparent: &str) -> Result<(Vec<u8>, queue::ItemOptions)> {
-        let mut options = queue::ItemOptions::new().traceparent(traceparent);
-        if let Some(priority) = self.priority {
-            options = options.priority(sixteen_bits("priority", priority)?);
-        }
-        if let Some(name) = self.name {
-            options = options.name(name.0);
-        }
-        if let Some(key) = self.idempotency_key {
-            options = options.idempotency_key(key.0);
-        }
-        if let Some(delay) = self.delay_ms {
-            options = options.delay(milliseconds(delay)?);
-        }
+    fn into_item(self, traceparent: &str) -> Result<(Vec<u8>, ItemOptions)> {
+        let priority = |priority| sixteen_bits("priority", priority);
+        let options = ItemOptions::new()
+            .traceparent(traceparent)
+            .try_with(self.priority, priority, ItemOptions::priority)?
+            .with(self.name, ItemOptions::name)
+            .with(self.idempotency_key, ItemOptions::idempotency_key)
+            .try_with(self.delay_ms, milliseconds, ItemOptions::delay)?;
         Ok((self.value.0, options))
     }
 }
@@ -176,31 +172,25 @@ impl IntoJs for queue::QueueStatus {
 /// A work queue.
 #[napi]
 pub struct Queue {
-    queue: queue::Queue,
+    queue: WorkQueue,
     deliveries: Rc<Deliveries>,
 }
 
 impl Queue {
     pub(crate) fn new(
         deliveries: &Rc<Deliveries>,
-        mut queue: queue::Queue,
+        queue: WorkQueue,
         settings: QueueSettings,
     ) -> Result<Self> {
-        if let Some(ttl) = settings.ttl_ms {
-            queue = queue.ttl(milliseconds(ttl)?);
-        }
-        if let Some(max) = settings.max_deliveries {
-            queue = queue.max_deliveries(count("maxDeliveries", max)?);
-        }
-        if let Some(size) = settings.opens_at_size {
-            queue = queue.opens_at_size(count("opensAtSize", size)?);
-        }
-        if let Some(name) = settings.opens_on_item {
-            queue = queue.opens_on_item(name.0);
-        }
-        if settings.opens_on_release == Some(true) {
-            queue = queue.opens_on_release();
-        }
+        let max = |max| count("maxDeliveries", max);
+        let size = |size| count("opensAtSize", size);
+        let opens_on_release = settings.opens_on_release == Some(true);
+        let queue = queue
+            .try_with(settings.ttl_ms, milliseconds, WorkQueue::ttl)?
+            .try_with(settings.max_deliveries, max, WorkQueue::max_deliveries)?
+            .try_with(settings.opens_at_size, size, WorkQueue::opens_at_size)?
+            .with(settings.opens_on_item, WorkQueue::opens_on_item)
+            .with_flag(opens_on_release, WorkQueue::opens_on_release);
         Ok(Self {
             queue,
             deliveries: Rc::clone(deliveries),
@@ -211,7 +201,7 @@ impl Queue {
         &self,
         env: &'env Env,
         cancel: Option<&Cancel>,
-        call: impl FnOnce(queue::Queue) -> F,
+        call: impl FnOnce(WorkQueue) -> F,
     ) -> Result<PromiseRaw<'env, V>>
     where
         T: IntoJs,
@@ -263,16 +253,19 @@ impl Queue {
     /// The loop of one call of `run`.
     #[napi]
     pub fn runner(&self, settings: RunSettings, limits: Option<&mut Limits>) -> Result<Runner> {
-        let mut queue = self.queue.clone().limits(limits::take(limits));
-        if let Some(items) = settings.concurrency {
-            queue = queue.concurrency(count("concurrency", items)?);
-        }
-        if let Some(delay) = settings.retry_delay_ms {
-            queue = queue.retry_delay(milliseconds(delay)?);
-        }
-        if let Some(delay) = settings.max_retry_delay_ms {
-            queue = queue.max_retry_delay(milliseconds(delay)?);
-        }
+        let items = |items| count("concurrency", items);
+        let queue = (self.queue.clone().limits(limits::take(limits)))
+            .try_with(settings.concurrency, items, WorkQueue::concurrency)?
+            .try_with(
+                settings.retry_delay_ms,
+                milliseconds,
+                WorkQueue::retry_delay,
+            )?
+            .try_with(
+                settings.max_retry_delay_ms,
+                milliseconds,
+                WorkQueue::max_retry_delay,
+            )?;
         Runner::new(queue.runner())
     }
 

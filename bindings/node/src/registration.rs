@@ -130,9 +130,8 @@ impl Registration {
         change: InstanceChange,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
-        let status = change.status.map(|status| status.parse()).transpose();
         let update = InstanceUpdate {
-            status: status.map_err(raise)?,
+            status: change.status.map(arguments::status).transpose()?,
             weight: change.weight.map(arguments::weight).transpose()?,
             metadata: change.metadata.map(texts),
         };

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::schedule::{self, JobRun};
+use quorate_bridge::Optional;
 
 use crate::arguments::{Text, milliseconds};
 use crate::delivery::{IntoJs, give};
@@ -68,22 +69,12 @@ impl IntoJs for JobRun {
 pub struct Schedule(schedule::Schedule);
 
 impl Schedule {
-    pub(crate) fn new(
-        mut schedule: schedule::Schedule,
-        settings: ScheduleSettings,
-    ) -> Result<Self> {
-        if let Some(zone) = settings.zone {
-            schedule = schedule.zone(zone.0);
-        }
-        if let Some(grace) = settings.grace_ms {
-            schedule = schedule.grace(milliseconds(grace)?);
-        }
-        if settings.overlap == Some(true) {
-            schedule = schedule.overlap();
-        }
-        if let Some(ttl) = settings.ttl_ms {
-            schedule = schedule.ttl(milliseconds(ttl)?);
-        }
+    pub(crate) fn new(schedule: schedule::Schedule, settings: ScheduleSettings) -> Result<Self> {
+        let schedule = schedule
+            .with(settings.zone, schedule::Schedule::zone)
+            .try_with(settings.grace_ms, milliseconds, schedule::Schedule::grace)?
+            .with_flag(settings.overlap == Some(true), schedule::Schedule::overlap)
+            .try_with(settings.ttl_ms, milliseconds, schedule::Schedule::ttl)?;
         schedule.check().map_err(raise)?;
         Ok(Self(schedule))
     }

@@ -2,9 +2,10 @@
 
 use napi::bindgen_prelude::BigInt;
 use napi_derive::napi;
-use quorate::kv::{self, Order, RangeOptions, SortBy};
+use quorate::kv::{self, Order, PutOptions, RangeOptions, SortBy};
+use quorate_bridge::Optional;
 
-use crate::arguments::{Bytes, Text, lease_id, limit, whole};
+use crate::arguments::{Bytes, Text, lease_id, limit, revision, whole};
 use crate::errors::{Result, invalid, raise};
 
 /// Which keys to read, and how.
@@ -42,16 +43,15 @@ impl Range {
     pub(crate) fn options(self) -> Result<RangeOptions> {
         let bytes = |bytes: Option<Bytes>| bytes.map(|bytes| bytes.0);
         let (prefix, start, end) = (bytes(self.prefix), bytes(self.start), bytes(self.end));
-        let mut options = RangeOptions::select(prefix, start, end).map_err(raise)?;
-        if let Some(most) = self.limit {
-            options = options.limit(limit(most)?);
-        }
-        if let Some(revision) = self.revision {
-            options = options.revision(whole("revision", revision)?);
-        }
-        if let Some(revision) = self.max_create_revision {
-            options = options.max_create_revision(whole("revision", revision)?);
-        }
+        let options = RangeOptions::select(prefix, start, end)
+            .map_err(raise)?
+            .try_with(self.limit, limit, RangeOptions::limit)?
+            .try_with(self.revision, revision, RangeOptions::revision)?
+            .try_with(
+                self.max_create_revision,
+                revision,
+                RangeOptions::max_create_revision,
+            )?;
         let by = match self.sort {
             Some(name) => name.0.parse().map_err(raise)?,
             None => SortBy::Key,
@@ -61,17 +61,11 @@ impl Range {
         } else {
             Order::Ascending
         };
-        options = options.sort(by, order);
-        if self.keys_only == Some(true) {
-            options = options.keys_only();
-        }
-        if self.count_only == Some(true) {
-            options = options.count_only();
-        }
-        if self.serializable == Some(true) {
-            options = options.serializable();
-        }
-        Ok(options)
+        Ok(options
+            .sort(by, order)
+            .with_flag(self.keys_only == Some(true), RangeOptions::keys_only)
+            .with_flag(self.count_only == Some(true), RangeOptions::count_only)
+            .with_flag(self.serializable == Some(true), RangeOptions::serializable))
     }
 }
 
@@ -85,15 +79,10 @@ pub struct Put {
 }
 
 impl Put {
-    pub(crate) fn options(&self) -> Result<kv::PutOptions> {
-        let mut options = kv::PutOptions::new();
-        if let Some(lease) = &self.lease {
-            options = options.lease(lease_id(lease)?);
-        }
-        if self.previous == Some(true) {
-            options = options.previous();
-        }
-        Ok(options)
+    pub(crate) fn options(&self) -> Result<PutOptions> {
+        let options =
+            PutOptions::new().try_with(self.lease.as_ref(), lease_id, PutOptions::lease)?;
+        Ok(options.with_flag(self.previous == Some(true), PutOptions::previous))
     }
 }
 
@@ -159,11 +148,7 @@ impl Comparison {
                 )));
             }
         };
-        Ok(if self.prefix == Some(true) {
-            compare.prefix()
-        } else {
-            compare
-        })
+        Ok(compare.with_flag(self.prefix == Some(true), kv::Compare::prefix))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::barrier;
+use quorate_bridge::Optional;
 
 use crate::arguments::{self, Seconds, duration};
 use crate::client::Core;
@@ -64,10 +65,7 @@ impl DoubleBarrier {
         let (ttl, timeout) = (duration(ttl)?, timeout.map(duration).transpose()?);
         core.per_process(move |client| {
             let barrier = client.double_barrier(name.clone(), count).ttl(ttl);
-            Ok(match timeout {
-                Some(timeout) => barrier.timeout(timeout),
-                None => barrier,
-            })
+            Ok(barrier.with(timeout, barrier::DoubleBarrier::timeout))
         })
         .map(Self)
     }

@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
 use pyo3::types::{PyBool, PyInt, PyMapping};
 use quorate::{Call, baggage};
+use quorate_bridge::Optional;
 
 /// The labels or headers of a call. A number counts as its decimal text, and `None` as an absent one.
 pub(crate) struct Labels(Vec<(PyBackedStr, PyBackedStr)>);
@@ -52,23 +53,12 @@ pub(crate) fn describe<'a>(
     headers: Option<&'a Labels>,
     baggage: Option<&'a str>,
 ) -> Call<'a> {
-    let mut call = Call::new();
-    if let Some(method) = method {
-        call = call.method(method);
-    }
-    if let Some(path) = path {
-        call = call.path(path);
-    }
-    if let Some(labels) = labels {
-        call = call.labels(&labels.0);
-    }
-    if let Some(headers) = headers {
-        call = call.headers(&headers.0);
-    }
-    if let Some(baggage) = baggage {
-        call = call.baggage(baggage);
-    }
-    call
+    Call::new()
+        .with(method, Call::method)
+        .with(path, Call::path)
+        .with(labels, |call, labels| call.labels(&labels.0))
+        .with(headers, |call, headers| call.headers(&headers.0))
+        .with(baggage, Call::baggage)
 }
 
 /// The lane in the text of a `baggage` header.

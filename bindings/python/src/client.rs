@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
+use quorate::election::Election;
 use quorate::exchange::Served;
 use quorate::kv::RangeOptions;
 use quorate::lock::LockRequest;
 use quorate::watch::WatchOptions;
-use quorate::{Client, ConnectionState, Error, ErrorCode, Instance};
+use quorate::{Builder, Client, ConnectionState, Error, ErrorCode, Instance};
+use quorate_bridge::Optional;
 use quorate_bridge::polling::on_capable_thread;
 use quorate_bridge::serving::hold;
 use quorate_types::Ttl;
@@ -85,7 +87,7 @@ impl Core {
     fn lock_request(&self, name: String, shared: &Bound<'_, PyAny>) -> PyResult<LockRequest> {
         let request = self.client()?.lock(name);
         let shared = arguments::boolean("shared", shared)?;
-        Ok(if shared { request.shared() } else { request })
+        Ok(request.with_flag(shared, LockRequest::shared))
     }
 
     /// An operation on the client.
@@ -99,14 +101,8 @@ impl Core {
     }
 }
 
-fn acquire(
-    mut request: LockRequest,
-    ttl: Seconds,
-    timeout: Option<Seconds>,
-) -> PyResult<Operation> {
-    if let Some(timeout) = timeout {
-        request = request.timeout(duration(timeout)?);
-    }
+fn acquire(request: LockRequest, ttl: Seconds, timeout: Option<Seconds>) -> PyResult<Operation> {
+    let request = request.try_with(timeout, duration, LockRequest::timeout)?;
     let acquire = request.ttl(duration(ttl)?).acquire();
     Ok(Operation::new(acquire, Guard::object))
 }
@@ -145,22 +141,12 @@ impl Core {
             )?)
             .request_timeout(duration(request_timeout)?)
             .connect_timeout(duration(connect_timeout)?)
-            .algorithm(arguments::algorithm(algorithm)?);
-        if let Some(namespace) = namespace {
-            builder = builder.namespace(namespace);
-        }
-        if let Some(directory) = cache_dir {
-            builder = builder.cache_dir(directory);
-        }
-        if let Some(name) = client_name {
-            builder = builder.client_name(name);
-        }
-        if let Some(caller) = caller {
-            builder = builder.caller(caller);
-        }
-        if let Some(zone) = zone {
-            builder = builder.zone(zone);
-        }
+            .algorithm(arguments::algorithm(algorithm)?)
+            .with(namespace, Builder::namespace)
+            .with(cache_dir, Builder::cache_dir)
+            .with(client_name, Builder::client_name)
+            .with(caller, Builder::caller)
+            .with(zone, Builder::zone);
         for (service, selector) in selectors {
             builder = builder.selector(service, selector);
         }
@@ -453,10 +439,10 @@ impl Core {
         limits: &Limits,
     ) -> PyResult<Operation> {
         let election = self.client()?.election(name).limits(limits.get());
-        let mut election = election.ttl(duration(ttl)?);
-        if let Some(timeout) = timeout {
-            election = election.timeout(duration(timeout)?);
-        }
+        let election =
+            election
+                .ttl(duration(ttl)?)
+                .try_with(timeout, duration, Election::timeout)?;
         Ok(Operation::new(
             async move { election.campaign(value.0).await },
             Guard::object,
@@ -519,10 +505,9 @@ impl Core {
     }
 
     fn get(&self, key: Bytes, revision: i64, serializable: bool) -> PyResult<Operation> {
-        let mut options = RangeOptions::key(key.0).revision(revision);
-        if serializable {
-            options = options.serializable();
-        }
+        let options = RangeOptions::key(key.0)
+            .revision(revision)
+            .with_flag(serializable, RangeOptions::serializable);
         self.run(
             |client| async move {
                 let found = client.range(options).await?;
@@ -585,13 +570,10 @@ impl Core {
         start_revision: i64,
         previous: bool,
     ) -> PyResult<Stream> {
-        let mut options = WatchOptions::new().start_revision(start_revision);
-        if prefix {
-            options = options.prefix();
-        }
-        if previous {
-            options = options.previous();
-        }
+        let options = WatchOptions::new()
+            .start_revision(start_revision)
+            .with_flag(prefix, WatchOptions::prefix)
+            .with_flag(previous, WatchOptions::previous);
         let batches = self.client()?.start_watch(key.0, options).map_err(raise)?;
         Ok(Stream::new(batches, values::watch_batch))
     }

@@ -5,8 +5,8 @@ use antidote::Mutex;
 use futures::StreamExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString};
-use quorate::config::{self, ConfigSnapshot};
-use quorate_bridge::Inherited;
+use quorate::config::{self, ConfigRequest, ConfigSnapshot};
+use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{Seconds, boolean, duration};
 use crate::client::Core;
@@ -46,16 +46,11 @@ impl Config {
         timeout: Option<Seconds>,
     ) -> PyResult<Self> {
         let json = boolean("json", json)?;
-        let mut request = core.client()?.config(prefix);
-        if boolean("document", document)? {
-            request = request.document();
-        }
-        if json {
-            request = request.json();
-        }
-        if let Some(timeout) = timeout {
-            request = request.timeout(duration(timeout)?);
-        }
+        let request = core.client()?.config(prefix);
+        let request = request
+            .with_flag(boolean("document", document)?, ConfigRequest::document)
+            .with_flag(json, ConfigRequest::json)
+            .try_with(timeout, duration, ConfigRequest::timeout)?;
         let config = request.start(has_validator).map_err(raise)?;
         Ok(Self {
             prefix: config.prefix().to_owned(),

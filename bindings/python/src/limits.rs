@@ -3,6 +3,7 @@
 use antidote::Mutex;
 use pyo3::prelude::*;
 use quorate::lock::HoldLimits;
+use quorate_bridge::Optional;
 
 use crate::arguments::{Seconds, duration};
 use crate::registration::Check;
@@ -22,10 +23,8 @@ impl Limits {
 impl Limits {
     #[new]
     fn new(max_hold: Option<Seconds>) -> PyResult<Self> {
-        Ok(Self(Mutex::new(match max_hold {
-            Some(max_hold) => HoldLimits::new().max_hold(duration(max_hold)?),
-            None => HoldLimits::new(),
-        })))
+        let limits = HoldLimits::new().try_with(max_hold, duration, HoldLimits::max_hold)?;
+        Ok(Self(Mutex::new(limits)))
     }
 
     /// The health checks to run. They end with this object and its guard.

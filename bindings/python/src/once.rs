@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::once;
+use quorate_bridge::Optional;
 
 use crate::arguments::{Seconds, Time, duration};
 use crate::client::Core;
@@ -27,10 +28,7 @@ impl Once {
         let (ttl, timeout) = (duration(ttl)?, timeout.map(duration).transpose()?);
         core.per_process(move |client| {
             let once = client.once(name.clone(), scheduled.0).ttl(ttl);
-            Ok(match timeout {
-                Some(timeout) => once.timeout(timeout),
-                None => once,
-            })
+            Ok(once.with(timeout, once::Once::timeout))
         })
         .map(Self)
     }

@@ -3,6 +3,7 @@
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use quorate::partitions;
+use quorate_bridge::Optional;
 
 use crate::arguments::{self, Bytes, Hash, Seconds, duration};
 use crate::client::Core;
@@ -38,16 +39,11 @@ impl Partitions {
         let grace = grace.map(duration).transpose()?;
         core.per_process(move |client| {
             let group = client.partitions(name.clone()).ttl(ttl).weight(weight);
-            let mut group = group.handover_timeout(handover_timeout);
-            if let Some(count) = count {
-                group = group.count(count);
-            }
-            if let Some(worker) = &worker {
-                group = group.worker(worker.clone());
-            }
-            if let Some(grace) = grace {
-                group = group.grace(grace);
-            }
+            let group = group
+                .handover_timeout(handover_timeout)
+                .with(count, partitions::Partitions::count)
+                .with(worker.clone(), partitions::Partitions::worker)
+                .with(grace, partitions::Partitions::grace);
             group.check().map_err(raise)?;
             Ok(group)
         })
@@ -55,10 +51,8 @@ impl Partitions {
     }
 
     fn runner(&self, limits: &Limits, instance: Option<&RegistrationRequest>) -> PyResult<Runner> {
-        let mut group = self.0.cloned()?.limits(limits.get());
-        if let Some(instance) = instance {
-            group = group.register(instance.0.clone());
-        }
+        let group = self.0.cloned()?.limits(limits.get());
+        let group = group.with(instance, |group, given| group.register(given.0.clone()));
         Runner::new(group.runner())
     }
 

@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::queue::{self, ItemOptions};
-use quorate_bridge::Granted;
+use quorate_bridge::{Granted, Optional};
 
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
@@ -25,19 +25,13 @@ type NewItem<'py> = (
 fn new_item(
     (value, priority, name, key, delay, trace): NewItem<'_>,
 ) -> PyResult<(Vec<u8>, ItemOptions)> {
-    let mut options = ItemOptions::new().traceparent(trace);
-    if let Some(delay) = delay {
-        options = options.delay(duration(delay)?);
-    }
-    if let Some(priority) = priority {
-        options = options.priority(count("priority", &priority)?);
-    }
-    if let Some(name) = name {
-        options = options.name(name);
-    }
-    if let Some(key) = key {
-        options = options.idempotency_key(key);
-    }
+    let read = |priority| count("priority", priority);
+    let options = ItemOptions::new()
+        .traceparent(trace)
+        .try_with(delay, duration, ItemOptions::delay)?
+        .try_with(priority.as_ref(), read, ItemOptions::priority)?
+        .with(name, ItemOptions::name)
+        .with(key, ItemOptions::idempotency_key);
     Ok((value.0, options))
 }
 
@@ -66,20 +60,13 @@ impl Queue {
             .transpose()?;
         let opens_on_release = boolean("opens_on_release", opens_on_release)?;
         core.per_process(move |client| {
-            let mut queue = client.queue(name.clone()).ttl(ttl);
-            if let Some(deliveries) = max_deliveries {
-                queue = queue.max_deliveries(deliveries);
-            }
-            if let Some(size) = opens_at_size {
-                queue = queue.opens_at_size(size);
-            }
-            if let Some(item) = &opens_on_item {
-                queue = queue.opens_on_item(item.clone());
-            }
-            if opens_on_release {
-                queue = queue.opens_on_release();
-            }
-            Ok(queue)
+            Ok(client
+                .queue(name.clone())
+                .ttl(ttl)
+                .with(max_deliveries, queue::Queue::max_deliveries)
+                .with(opens_at_size, queue::Queue::opens_at_size)
+                .with(opens_on_item.clone(), queue::Queue::opens_on_item)
+                .with_flag(opens_on_release, queue::Queue::opens_on_release))
         })
         .map(Self)
     }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use futures::StreamExt;
 use pyo3::prelude::*;
 use quorate::{InstanceUpdate, Registered};
-use quorate_bridge::Inherited;
 use quorate_bridge::serving::Listed;
+use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{self, Seconds, duration};
 use crate::errors::raise;
@@ -43,10 +43,8 @@ impl RegistrationRequest {
             .zone(zone)
             .version(version)
             .status(arguments::status(status)?)
-            .ttl(duration(ttl)?);
-        if let Some(id) = id {
-            registration = registration.id(id);
-        }
+            .ttl(duration(ttl)?)
+            .with(id, quorate::Registration::id);
         for (key, value) in metadata {
             registration = registration.metadata(key, value);
         }

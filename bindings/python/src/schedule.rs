@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::schedule;
+use quorate_bridge::Optional;
 
 use crate::arguments::{Seconds, Time, boolean, duration};
 use crate::client::Core;
@@ -49,11 +50,7 @@ impl Schedule {
             let schedule = client.schedule(name.clone(), when.0.clone());
             let schedule = schedule.zone(zone.clone()).grace(grace).ttl(ttl);
             schedule.check().map_err(raise)?;
-            Ok(if overlap {
-                schedule.overlap()
-            } else {
-                schedule
-            })
+            Ok(schedule.with_flag(overlap, schedule::Schedule::overlap))
         })
         .map(Self)
     }

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use pyo3::prelude::*;
 use quorate::Builder;
+use quorate_bridge::Optional;
 
 #[derive(FromPyObject)]
 #[pyo3(from_item_all)]
@@ -21,37 +22,19 @@ pub(crate) struct Security<'py> {
 }
 
 impl Security<'_> {
-    pub(crate) fn apply(&self, mut builder: Builder) -> PyResult<Builder> {
-        if let Some(value) = self.tls_ca.extract::<Option<PathBuf>>()? {
-            builder = builder.tls_ca(value);
-        }
-        if let Some(value) = self.tls_cert.extract::<Option<PathBuf>>()? {
-            builder = builder.tls_cert(value);
-        }
-        if let Some(value) = self.tls_key.extract::<Option<PathBuf>>()? {
-            builder = builder.tls_key(value);
-        }
-        if let Some(value) = self.tls_server_name.extract::<Option<String>>()? {
-            builder = builder.tls_server_name(value);
-        }
-        if let Some(value) = self.credentials.extract::<Option<PathBuf>>()? {
-            builder = builder.credentials(value);
-        }
-        if let Some(value) = self.user.extract::<Option<String>>()? {
-            builder = builder.user(value);
-        }
-        if let Some(value) = self.password.extract::<Option<String>>()? {
-            builder = builder.password(value);
-        }
-        if let Some(value) = self.password_file.extract::<Option<PathBuf>>()? {
-            builder = builder.password_file(value);
-        }
-        if let Some(value) = self.token.extract::<Option<String>>()? {
-            builder = builder.token(value);
-        }
-        if let Some(value) = self.backup_credentials.extract::<Option<PathBuf>>()? {
-            builder = builder.backup_credentials(value);
-        }
-        Ok(builder)
+    pub(crate) fn apply(&self, builder: Builder) -> PyResult<Builder> {
+        let path = |value: &Bound<'_, PyAny>| value.extract::<Option<PathBuf>>();
+        let text = |value: &Bound<'_, PyAny>| value.extract::<Option<String>>();
+        Ok(builder
+            .with(path(&self.tls_ca)?, Builder::tls_ca)
+            .with(path(&self.tls_cert)?, Builder::tls_cert)
+            .with(path(&self.tls_key)?, Builder::tls_key)
+            .with(text(&self.tls_server_name)?, Builder::tls_server_name)
+            .with(path(&self.credentials)?, Builder::credentials)
+            .with(text(&self.user)?, Builder::user)
+            .with(text(&self.password)?, Builder::password)
+            .with(path(&self.password_file)?, Builder::password_file)
+            .with(text(&self.token)?, Builder::token)
+            .with(path(&self.backup_credentials)?, Builder::backup_credentials))
     }
 }

@@ -2,6 +2,7 @@
 
 use pyo3::prelude::*;
 use quorate::kv::{self, Comparison, Order, PutOptions, RangeOptions, SortBy};
+use quorate_bridge::Optional;
 
 use crate::arguments::{Bytes, LeaseId};
 use crate::errors::raise;
@@ -123,21 +124,15 @@ impl Op {
         } else {
             Order::Ascending
         };
-        let mut options = selected
+        let options = selected
             .map_err(raise)?
             .limit(limit)
             .revision(revision)
             .max_create_revision(max_create_revision)
-            .sort(sort, order);
-        if keys_only {
-            options = options.keys_only();
-        }
-        if count_only {
-            options = options.count_only();
-        }
-        if serializable {
-            options = options.serializable();
-        }
+            .sort(sort, order)
+            .with_flag(keys_only, RangeOptions::keys_only)
+            .with_flag(count_only, RangeOptions::count_only)
+            .with_flag(serializable, RangeOptions::serializable);
         Ok(Self(kv::Op::range(options)))
     }
 
@@ -173,9 +168,5 @@ pub(crate) fn txn(when: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op>) -> kv::
 
 pub(crate) fn put_options(lease: Option<LeaseId>, previous: bool) -> PutOptions {
     let options = PutOptions::new().lease(lease.map_or(0, |lease| lease.0));
-    if previous {
-        options.previous()
-    } else {
-        options
-    }
+    options.with_flag(previous, PutOptions::previous)
 }

@@ -4,7 +4,9 @@ use napi::Env;
 use napi::bindgen_prelude::{BigInt, PromiseRaw};
 use napi_derive::napi;
 use quorate::Client;
+use quorate::election::Election;
 use quorate::lock::{DEFAULT_TTL, LockGuard, LockRequest};
+use quorate_bridge::Optional;
 
 use super::Core;
 use crate::arguments::{Bytes, Text, count, lease_id, milliseconds};
@@ -34,20 +36,14 @@ pub struct LockDescription {
 
 impl LockDescription {
     fn request(self, client: &Client) -> Result<LockRequest> {
-        let mut request = match self.limit {
+        let request = match self.limit {
             Some(limit) => client.semaphore(self.name.0, count("limit", limit)?),
             None => client.lock(self.name.0),
         };
-        if self.shared == Some(true) {
-            request = request.shared();
-        }
-        if let Some(ttl) = self.ttl_ms {
-            request = request.ttl(milliseconds(ttl)?);
-        }
-        if let Some(timeout) = self.timeout_ms {
-            request = request.timeout(milliseconds(timeout)?);
-        }
-        Ok(request)
+        request
+            .with_flag(self.shared == Some(true), LockRequest::shared)
+            .try_with(self.ttl_ms, milliseconds, LockRequest::ttl)?
+            .try_with(self.timeout_ms, milliseconds, LockRequest::timeout)
     }
 }
 
@@ -92,13 +88,10 @@ impl Core {
         limits: Option<&mut Limits>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
-        let mut election = self.client.election(name.0).limits(limits::take(limits));
-        if let Some(ttl) = ttl_ms {
-            election = election.ttl(milliseconds(ttl)?);
-        }
-        if let Some(timeout) = timeout_ms {
-            election = election.timeout(milliseconds(timeout)?);
-        }
+        let election = self.client.election(name.0).limits(limits::take(limits));
+        let election = election
+            .try_with(ttl_ms, milliseconds, Election::ttl)?
+            .try_with(timeout_ms, milliseconds, Election::timeout)?;
         self.run(env, cancel, |_| async move {
             election.campaign(value.0).await.map(LockGuard::from)
         })

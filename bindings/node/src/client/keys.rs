@@ -5,9 +5,10 @@ use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
 use quorate::kv::RangeOptions;
 use quorate::watch::WatchOptions;
+use quorate_bridge::Optional;
 
 use super::Core;
-use crate::arguments::{Bytes, whole};
+use crate::arguments::{self, Bytes};
 use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::stream::Stream;
@@ -42,13 +43,9 @@ impl Core {
         serializable: Option<bool>,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Option<KeyValue<'env>>>> {
-        let mut options = RangeOptions::key(key.0);
-        if let Some(revision) = revision {
-            options = options.revision(whole("revision", revision)?);
-        }
-        if serializable == Some(true) {
-            options = options.serializable();
-        }
+        let options = RangeOptions::key(key.0)
+            .try_with(revision, arguments::revision, RangeOptions::revision)?
+            .with_flag(serializable == Some(true), RangeOptions::serializable);
         self.run(env, cancel, |client| async move {
             let found = client.range(options).await?;
             Ok(found.kvs.into_iter().next())
@@ -110,7 +107,7 @@ impl Core {
         revision: f64,
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, ()>> {
-        let revision = whole("revision", revision)?;
+        let revision = arguments::revision(revision)?;
         self.run(env, cancel, move |client| async move {
             client.compact(revision).await
         })
@@ -137,16 +134,14 @@ impl Core {
         start_revision: Option<f64>,
         previous: Option<bool>,
     ) -> Result<Stream> {
-        let mut options = WatchOptions::new();
-        if let Some(revision) = start_revision {
-            options = options.start_revision(whole("revision", revision)?);
-        }
-        if prefix == Some(true) {
-            options = options.prefix();
-        }
-        if previous == Some(true) {
-            options = options.previous();
-        }
+        let options = WatchOptions::new()
+            .try_with(
+                start_revision,
+                arguments::revision,
+                WatchOptions::start_revision,
+            )?
+            .with_flag(prefix == Some(true), WatchOptions::prefix)
+            .with_flag(previous == Some(true), WatchOptions::previous);
         let batches = self.client.start_watch(key.0, options).map_err(raise)?;
         Ok(Stream::new(&self.deliveries, batches))
     }

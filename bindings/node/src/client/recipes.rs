@@ -3,9 +3,11 @@
 use napi::Env;
 use napi::bindgen_prelude::{BufferSlice, PromiseRaw};
 use napi_derive::napi;
-use quorate::barrier::Participant;
+use quorate::barrier::{DoubleBarrier, Participant};
+use quorate::config::ConfigRequest;
 use quorate::lock::DEFAULT_TTL;
-use quorate::once::Run;
+use quorate::once::{Once, Run};
+use quorate_bridge::Optional;
 
 use super::Core;
 use crate::arguments::{Bytes, Text, count, milliseconds};
@@ -122,16 +124,12 @@ impl Core {
         has_validator: bool,
         timeout_ms: Option<f64>,
     ) -> Result<Config> {
-        let mut request = self.client.config(prefix.0);
-        if document {
-            request = request.document();
-        }
-        if json {
-            request = request.json();
-        }
-        if let Some(timeout) = timeout_ms {
-            request = request.timeout(milliseconds(timeout)?);
-        }
+        let request = self
+            .client
+            .config(prefix.0)
+            .with_flag(document, ConfigRequest::document)
+            .with_flag(json, ConfigRequest::json)
+            .try_with(timeout_ms, milliseconds, ConfigRequest::timeout)?;
         let config = request.start(has_validator).map_err(raise)?;
         Ok(Config::new(&self.deliveries, config))
     }
@@ -200,13 +198,11 @@ impl Core {
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Guard>> {
         let participants = count("count", participants)?;
-        let mut barrier = self.client.double_barrier(name.0, participants);
-        if let Some(ttl) = ttl_ms {
-            barrier = barrier.ttl(milliseconds(ttl)?);
-        }
-        if let Some(timeout) = timeout_ms {
-            barrier = barrier.timeout(milliseconds(timeout)?);
-        }
+        let barrier = self
+            .client
+            .double_barrier(name.0, participants)
+            .try_with(ttl_ms, milliseconds, DoubleBarrier::ttl)?
+            .try_with(timeout_ms, milliseconds, DoubleBarrier::timeout)?;
         self.run(env, cancel, |_| async move {
             barrier.enter().await.map(Participant::into_guard)
         })
@@ -226,16 +222,12 @@ impl Core {
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, Option<Guard>>> {
         let scheduled = scheduled_time(scheduled_ms)?;
-        let mut once = self
+        let once = self
             .client
             .once(name.0, scheduled)
-            .limits(limits::take(limits));
-        if let Some(ttl) = ttl_ms {
-            once = once.ttl(milliseconds(ttl)?);
-        }
-        if let Some(timeout) = timeout_ms {
-            once = once.timeout(milliseconds(timeout)?);
-        }
+            .limits(limits::take(limits))
+            .try_with(ttl_ms, milliseconds, Once::ttl)?
+            .try_with(timeout_ms, milliseconds, Once::timeout)?;
         self.run(env, cancel, |_| async move {
             Ok(once.acquire().await?.map(Run::into_guard))
         })
