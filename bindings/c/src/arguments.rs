@@ -227,11 +227,13 @@ impl<T> Place<T> {
 ///
 /// # Safety
 /// `#[repr(C)]`, the first field a `usize`, and any bytes are a valid value.
-pub(crate) unsafe trait Options: Copy {
+pub(crate) unsafe trait Options: Copy + Default {
     /// What it is called in the header.
     const NAME: &'static str;
-    /// The values of those that are not set.
-    fn defaults() -> Self;
+    /// The values of those that are not set, by default 0 and NULL. `struct_size` is not read.
+    fn defaults() -> Self {
+        Self::default()
+    }
 }
 
 /// No struct of options grows larger.
@@ -321,7 +323,7 @@ mod tests {
     use super::*;
 
     #[repr(C)]
-    #[derive(Clone, Copy, Debug, PartialEq)]
+    #[derive(Clone, Copy, Default, Debug, PartialEq)]
     struct Some {
         struct_size: usize,
         first: i64,

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::ffi::{CStr, c_char, c_void};
-use std::ptr;
 
 use quorate::exchange::OwnedCall;
 use quorate::{Call, Error, Headers, Labels, baggage};
@@ -18,7 +17,7 @@ use crate::memory;
 /// quorate_call_init(). Each text may be NULL. All but the labels may come straight
 /// from a request: bytes that are not UTF-8 are no error in them.
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_call_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -47,21 +46,6 @@ pub struct quorate_call_t {
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_call_t {
     const NAME: &'static str = "quorate_call_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            method: ptr::null(),
-            path: ptr::null(),
-            labels: ptr::null(),
-            label_count: 0,
-            baggage: ptr::null(),
-            caller: ptr::null(),
-            headers: ptr::null(),
-            header_count: 0,
-            verified: 0,
-        }
-    }
 }
 
 /// Writes the defaults into a call of `struct_size` bytes: pass `sizeof call`.

@@ -1,7 +1,6 @@
 //! The client: its start, its end, what it says of itself.
 
 use std::ffi::c_char;
-use std::ptr;
 use std::sync::Arc;
 
 use bumpalo::Bump;
@@ -13,7 +12,7 @@ use crate::arguments::place;
 use crate::cancel::quorate_cancel_t;
 use crate::error::{self, entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
-use crate::memory::{self, list, one, text};
+use crate::memory::{self, list, one, text, texts};
 use crate::operation::{begin_and_complete, complete};
 use crate::options::{self, quorate_client_options_t};
 use crate::runtime;
@@ -297,6 +296,7 @@ fn counts(metrics: &quorate::Metrics) -> quorate_metrics_t {
 
 /// One server's answer, or why there is none.
 #[repr(C)]
+#[derive(Default)]
 pub struct quorate_server_t {
     /// The address, as the client was given it.
     pub address: *const c_char,
@@ -371,43 +371,34 @@ pub unsafe extern "C" fn quorate_server_status(
 }
 
 fn server(memory: &Bump, status: &ServerStatus) -> quorate_server_t {
-    let mut server = quorate_server_t {
+    let server = quorate_server_t {
         address: text(memory, &status.address),
-        error: ptr::null(),
-        version: text(memory, ""),
-        member_id: 0,
-        cluster_id: 0,
-        leader: 0,
-        term: 0,
-        raft_index: 0,
-        raft_applied_index: 0,
-        revision: 0,
-        db_size: 0,
-        problems: list(memory, [].into_iter()),
-        problem_count: 0,
         backup: status.backup,
         active: status.active,
+        ..Default::default()
     };
     match &status.result {
-        Err(error) => server.error = one(memory, error::read(memory, error)),
-        Ok(info) => {
-            server.version = text(memory, &info.version);
-            server.member_id = info.member_id;
-            server.cluster_id = info.cluster_id;
-            server.leader = info.leader;
-            server.term = info.term;
-            server.raft_index = info.raft_index;
-            server.raft_applied_index = info.raft_applied_index;
-            server.revision = info.revision;
-            server.db_size = info.db_size;
-            server.problems = list(
-                memory,
-                info.errors.iter().map(|problem| text(memory, problem)),
-            );
-            server.problem_count = info.errors.len();
-        }
+        Err(error) => quorate_server_t {
+            error: one(memory, error::read(memory, error)),
+            version: text(memory, ""),
+            problems: texts(memory, &[]),
+            ..server
+        },
+        Ok(info) => quorate_server_t {
+            version: text(memory, &info.version),
+            member_id: info.member_id,
+            cluster_id: info.cluster_id,
+            leader: info.leader,
+            term: info.term,
+            raft_index: info.raft_index,
+            raft_applied_index: info.raft_applied_index,
+            revision: info.revision,
+            db_size: info.db_size,
+            problems: texts(memory, &info.errors),
+            problem_count: info.errors.len(),
+            ..server
+        },
     }
-    server
 }
 
 /// Frees a list of servers and sets the program's pointer to NULL. Does nothing with NULL.

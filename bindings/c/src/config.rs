@@ -101,7 +101,7 @@ pub type quorate_validator_t = Option<
 /// The checks of a configuration. If new values fail one, all of the last good values stay in
 /// force. Initialise it with quorate_config_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_config_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -119,16 +119,6 @@ pub struct quorate_config_options_t {
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_config_options_t {
     const NAME: &'static str = "quorate_config_options_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            validator: None,
-            user_data: ptr::null_mut(),
-            json: 0,
-            document: 0,
-        }
-    }
 }
 
 /// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.

@@ -1,7 +1,6 @@
 //! Keys: writing, reading, deleting, compacting.
 
 use std::ffi::{c_char, c_void};
-use std::ptr;
 
 use bumpalo::Bump;
 use quorate::Error;
@@ -68,7 +67,7 @@ pub(crate) fn key_value(memory: &Bump, kv: &KeyValue) -> quorate_key_value_t {
 
 /// How to write a key. Initialise it with quorate_put_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_put_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -81,14 +80,6 @@ pub struct quorate_put_options_t {
 // SAFETY: numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_put_options_t {
     const NAME: &'static str = "quorate_put_options_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            lease: 0,
-            previous: 0,
-        }
-    }
 }
 
 /// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.
@@ -236,7 +227,7 @@ pub enum quorate_sort_t {
 /// Which keys to read, and how: all that begin with `prefix`, or those from `start`, included, to
 /// `end`, excluded. Initialise it with quorate_range_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_range_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -273,26 +264,6 @@ pub struct quorate_range_options_t {
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_range_options_t {
     const NAME: &'static str = "quorate_range_options_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            prefix: ptr::null(),
-            prefix_size: 0,
-            start: ptr::null(),
-            start_size: 0,
-            end: ptr::null(),
-            end_size: 0,
-            revision: 0,
-            max_create_revision: 0,
-            limit: 0,
-            sort: 0,
-            descending: 0,
-            keys_only: 0,
-            count_only: 0,
-            serializable: 0,
-        }
-    }
 }
 
 /// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.

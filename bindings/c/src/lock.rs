@@ -129,7 +129,7 @@ pub(crate) unsafe fn record_done(
 /// How to hold a lock of any kind, or leadership. Initialise it with quorate_hold_options_init().
 /// Barriers and double barriers use only `ttl_ms`.
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_hold_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -149,10 +149,8 @@ unsafe impl Options for quorate_hold_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
             ttl_ms: lock::DEFAULT_TTL.as_millis() as i64,
-            max_hold_ms: 0,
-            check: ptr::null(),
+            ..Self::default()
         }
     }
 }

@@ -74,6 +74,11 @@ pub(crate) fn list<T>(
     pointers.as_ptr()
 }
 
+/// A list of copies of texts.
+pub(crate) fn texts(memory: &Bump, texts: &[String]) -> *const *const c_char {
+    list(memory, texts.iter().map(|each| text(memory, each)))
+}
+
 /// One struct.
 pub(crate) fn one<T>(memory: &Bump, value: T) -> *const T {
     memory.alloc(value)

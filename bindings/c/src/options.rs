@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ffi::{CStr, OsStr, c_char};
 use std::os::unix::ffi::OsStrExt;
-use std::ptr;
 
 use quorate::{Algorithm, Builder, Client, Error, Instance, InstanceStatus};
 use quorate_bridge::Optional;
@@ -68,7 +67,7 @@ pub(crate) fn status(number: i32) -> Result<InstanceStatus, Error> {
 /// What an instance is, apart from its service and address. Initialise it with
 /// quorate_instance_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_instance_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -97,15 +96,10 @@ unsafe impl Options for quorate_instance_options_t {
     fn defaults() -> Self {
         let instance = Instance::new("");
         Self {
-            struct_size: size_of::<Self>(),
-            id: ptr::null(),
-            zone: ptr::null(),
-            version: ptr::null(),
-            metadata: ptr::null(),
-            metadata_count: 0,
             ttl_ms: i64::from(instance.ttl.as_millis()),
             weight: i32::from(instance.weight),
             status: quorate_status_t::from(instance.status) as i32,
+            ..Self::default()
         }
     }
 }
@@ -144,7 +138,7 @@ pub struct quorate_setting_t {
 
 /// The options of a client. Initialise them with quorate_client_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_client_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -231,38 +225,10 @@ unsafe impl Options for quorate_client_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
-            endpoints: ptr::null(),
-            endpoint_count: 0,
-            default_namespace: ptr::null(),
-            cache_dir: ptr::null(),
-            client_name: ptr::null(),
             request_timeout_ms: Builder::REQUEST_TIMEOUT.as_millis() as i64,
             connect_timeout_ms: Builder::CONNECT_TIMEOUT.as_millis() as i64,
-            static_instances: ptr::null(),
-            static_instance_count: 0,
-            balancer: ptr::null(),
-            balancer_count: 0,
-            selectors: ptr::null(),
-            selector_count: 0,
-            majority: 0,
-            tls_ca: ptr::null(),
-            tls_cert: ptr::null(),
-            tls_key: ptr::null(),
-            tls_server_name: ptr::null(),
-            credentials: ptr::null(),
-            user: ptr::null(),
-            password: ptr::null(),
-            password_file: ptr::null(),
-            token: ptr::null(),
-            backup_endpoints: ptr::null(),
-            backup_endpoint_count: 0,
-            backup_credentials: ptr::null(),
-            caller: ptr::null(),
-            zone: ptr::null(),
-            ignore_policies: 0,
-            admit_without_policy: 0,
             algorithm: quorate_algorithm_t::QUORATE_P2C as i32,
+            ..Self::default()
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Groups of partitions: the set, the call that runs a job for each owned partition, and that job's guard.
 
 use std::ffi::{c_char, c_void};
-use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 
 use quorate::Error;
@@ -39,7 +38,7 @@ opaque!(
 /// The set of a group, and the settings of this program's workers. Initialise it with
 /// quorate_partitions_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_partitions_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -78,18 +77,12 @@ unsafe impl Options for quorate_partitions_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
             count: QUORATE_UNSET.into(),
             ttl_ms: quorate_hold_options_t::defaults().ttl_ms,
             weight: quorate_instance_options_t::defaults().weight.into(),
-            worker: ptr::null(),
             grace_ms: QUORATE_UNSET.into(),
             handover_timeout_ms: DEFAULT_HANDOVER_TIMEOUT.as_millis() as i64,
-            max_hold_ms: 0,
-            check: ptr::null(),
-            service: ptr::null(),
-            address: ptr::null(),
-            instance: ptr::null(),
+            ..Self::default()
         }
     }
 }

@@ -140,7 +140,7 @@ impl Texts {
 
 /// What a call wants of its instance. Initialise it with quorate_pick_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_pick_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -162,18 +162,6 @@ pub struct quorate_pick_options_t {
 // SAFETY: pointers and numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_pick_options_t {
     const NAME: &'static str = "quorate_pick_options_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            sticky: ptr::null(),
-            sticky_size: 0,
-            exclude: ptr::null(),
-            exclude_count: 0,
-            hash: 0,
-            has_hash: 0,
-        }
-    }
 }
 
 /// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.

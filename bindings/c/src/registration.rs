@@ -200,7 +200,7 @@ pub const QUORATE_UNCHANGED: i32 = i32::MIN;
 
 /// What to change of a registration. Initialise it with quorate_update_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_update_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -222,12 +222,8 @@ unsafe impl Options for quorate_update_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
-            metadata: ptr::null(),
-            metadata_count: 0,
-            set_metadata: 0,
             weight: QUORATE_UNCHANGED,
-            status: 0,
+            ..Self::default()
         }
     }
 }

@@ -1,7 +1,6 @@
 //! The `run` of a work queue and of a schedule.
 
 use std::ffi::{c_char, c_void};
-use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering::Relaxed};
 use std::time::UNIX_EPOCH;
 
@@ -34,7 +33,7 @@ pub type quorate_work_job_t = Option<
 
 /// The options of quorate_work_queue_run(). Initialise them with quorate_work_run_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_work_run_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -53,10 +52,10 @@ unsafe impl Options for quorate_work_run_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
             concurrency: 1,
             retry_delay_ms: DEFAULT_RETRY_DELAY.as_millis() as i64,
             max_retry_delay_ms: DEFAULT_MAX_RETRY_DELAY.as_millis() as i64,
+            ..Self::default()
         }
     }
 }
@@ -137,7 +136,7 @@ pub type quorate_scheduled_job_t = Option<
 
 /// The options of quorate_run_schedule(). Initialise them with quorate_schedule_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_schedule_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -162,13 +161,9 @@ unsafe impl Options for quorate_schedule_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
-            zone: ptr::null(),
             grace_ms: DEFAULT_GRACE.as_millis() as i64,
-            overlap: 0,
             ttl_ms: DEFAULT_TTL.as_millis() as i64,
-            max_hold_ms: 0,
-            check: ptr::null(),
+            ..Self::default()
         }
     }
 }

@@ -211,7 +211,7 @@ pub unsafe extern "C" fn quorate_watch_service(
 
 /// Which changes of keys to watch. Initialise it with quorate_watch_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_watch_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -226,15 +226,6 @@ pub struct quorate_watch_options_t {
 // SAFETY: numbers, any bytes are a value; it starts with its size.
 unsafe impl Options for quorate_watch_options_t {
     const NAME: &'static str = "quorate_watch_options_t";
-
-    fn defaults() -> Self {
-        Self {
-            struct_size: size_of::<Self>(),
-            start_revision: 0,
-            prefix: 0,
-            previous: 0,
-        }
-    }
 }
 
 /// Writes the defaults into options of `struct_size` bytes: pass `sizeof options`.

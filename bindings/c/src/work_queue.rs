@@ -50,7 +50,7 @@ pub(crate) unsafe fn queue(queue: *const quorate_work_queue_t) -> Result<Queue, 
 /// other conditions get QUORATE_CONFLICT. A queue with conditions hands out items once any of them has been met.
 /// Initialise it with quorate_work_queue_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_work_queue_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -80,15 +80,10 @@ unsafe impl Options for quorate_work_queue_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
             ttl_ms: quorate_hold_options_t::defaults().ttl_ms,
             max_deliveries: QUORATE_UNSET.into(),
             opens_at_size: QUORATE_UNSET.into(),
-            opens_on_item: ptr::null(),
-            opens_on_release: 0,
-            priority: 0,
-            max_hold_ms: 0,
-            check: ptr::null(),
+            ..Self::default()
         }
     }
 }
@@ -167,7 +162,7 @@ pub unsafe extern "C" fn quorate_work_queue_free(queue: *mut *mut quorate_work_q
 
 /// The attributes of a new item. Initialise it with quorate_work_item_options_init().
 #[repr(C)]
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub struct quorate_work_item_options_t {
     /// The size of this struct, as the program knows it.
     pub struct_size: usize,
@@ -189,12 +184,8 @@ unsafe impl Options for quorate_work_item_options_t {
 
     fn defaults() -> Self {
         Self {
-            struct_size: size_of::<Self>(),
-            name: ptr::null(),
-            idempotency_key: ptr::null(),
             priority: QUORATE_UNSET.into(),
-            delay_ms: 0,
-            traceparent: ptr::null(),
+            ..Self::default()
         }
     }
 }

@@ -38,7 +38,7 @@ pub struct quorate_text_list_t {
 
 fn text_list(texts: &[String]) -> *mut quorate_text_list_t {
     memory::own(|memory| quorate_text_list_t {
-        texts: list(memory, texts.iter().map(|text| memory::text(memory, text))),
+        texts: memory::texts(memory, texts),
         text_count: texts.len(),
     })
 }
