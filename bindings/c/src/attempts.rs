@@ -9,10 +9,10 @@ use quorate::Error;
 use quorate::exchange::{self, Attempts, HedgeOffer, Retry, Verdict};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{place, text, texts};
+use crate::arguments::{text, texts};
 use crate::call::{lossy, owned, quorate_call_t, quorate_text_t, text_entry};
 use crate::discovery::{quorate_service_t, service};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, peek, take};
 use crate::pick;
 use crate::route::rounded_up;
@@ -93,15 +93,13 @@ pub unsafe extern "C" fn quorate_attempts_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(attempts, "attempts")?;
+        output_entry(attempts, "attempts", error, || {
             let opened = Attempts::new(
                 self::service(service)?.clone(),
                 owned(call)?,
                 retries.try_into().ok(),
             );
-            place.put(give(Inherited::new(Mutex::new(opened))));
-            Ok(())
+            Ok(give(Inherited::new(Mutex::new(opened))))
         })
     }
 }

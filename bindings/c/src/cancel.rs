@@ -15,8 +15,8 @@ use quorate_bridge::{Inherited, wait};
 use tokio::io::Interest;
 use tokio::net::UnixStream as Watched;
 
-use crate::arguments::{invalid, place, timeout};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::arguments::{invalid, timeout};
+use crate::error::{output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, peek, take};
 use crate::operation::Operation;
 use crate::runtime;
@@ -146,16 +146,14 @@ pub unsafe extern "C" fn quorate_cancel_open(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let cancel = place(cancel, "cancel handle")?;
+        output_entry(cancel, "cancel handle", error, || {
             let made = Interrupt::new().map_err(|error| {
                 Error::new(
                     ErrorCode::ResourceExhausted,
                     format!("cannot create a cancel handle: {error}"),
                 )
             })?;
-            cancel.put(give(Inherited::new(Cancel::Blocking(made))));
-            Ok(())
+            Ok(give(Inherited::new(Cancel::Blocking(made))))
         })
     }
 }

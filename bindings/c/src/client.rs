@@ -10,7 +10,7 @@ use quorate_bridge::polling::on_capable_thread;
 
 use crate::arguments::place;
 use crate::cancel::quorate_cancel_t;
-use crate::error::{self, entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{self, entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, list, one, text, texts};
 use crate::operation::{begin_and_complete, complete};
@@ -50,8 +50,7 @@ pub unsafe extern "C" fn quorate_client_open(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(client, "client")?;
+        output_entry(client, "client", error, || {
             let builder = options::builder(options)?;
             let runtime = runtime::handle()?;
             let made = Arc::new(on_capable_thread(|| {
@@ -59,8 +58,7 @@ pub unsafe extern "C" fn quorate_client_open(
                 builder.build()
             })?);
             runtime::adopt(&made)?;
-            place.put(give(Inherited::new(made)));
-            Ok(())
+            Ok(give(Inherited::new(made)))
         })
     }
 }

@@ -14,7 +14,7 @@ use crate::callback_thread::CallbackThread;
 use crate::cancel::{block, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
 use crate::config_snapshot::{self, quorate_config_snapshot_t, quorate_config_value_t};
-use crate::error::{self, Progress, entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{self, Progress, entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, optional};
@@ -262,15 +262,13 @@ pub unsafe extern "C" fn quorate_config_start(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(config, "configuration")?;
+        output_entry(config, "configuration", error, || {
             let given = arguments::options(options)?;
             if given.validator.is_some() {
                 return Err(invalid("a validator needs quorate_config_open()"));
             }
             let config = request(client, prefix, &given, timeout_ms)?.start(true)?;
-            place.put(handle(config, CallbackThread::new(), true));
-            Ok(())
+            Ok(handle(config, CallbackThread::new(), true))
         })
     }
 }
@@ -386,13 +384,11 @@ pub unsafe extern "C" fn quorate_config_snapshot(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(snapshot, "snapshot")?;
+        output_entry(snapshot, "snapshot", error, || {
             let current = self::config(config)?.snapshot();
-            place.put(memory::own(|memory| {
+            Ok(memory::own(|memory| {
                 config_snapshot::snapshot(memory, &current)
-            }));
-            Ok(())
+            }))
         })
     }
 }
@@ -433,11 +429,10 @@ pub unsafe extern "C" fn quorate_config_status(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(status, "status")?;
+        output_entry(status, "status", error, || {
             let config = self::config(config)?;
             let (rejection, freshness) = (config.rejection(), config.freshness());
-            place.put(memory::own(|memory| {
+            Ok(memory::own(|memory| {
                 let rejection = rejection.map(|rejection| quorate_rejection_t {
                     revision: rejection.revision,
                     key: memory::optional_text(memory, rejection.key.as_deref()),
@@ -450,8 +445,7 @@ pub unsafe extern "C" fn quorate_config_status(
                     error: optional(memory, failure),
                     rejection: optional(memory, rejection),
                 }
-            }));
-            Ok(())
+            }))
         })
     }
 }
@@ -479,15 +473,13 @@ pub unsafe extern "C" fn quorate_config_watch(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(watch, "watch")?;
+        output_entry(watch, "watch", error, || {
             let changes = self::config(config)?.changes();
             let changes = changes.take_until(runtime::exit_begun());
             let events = changes.map(|snapshot| Ok(Event::Config(snapshot)));
             // One at a time, so that a slow reader does not work through outdated snapshots.
             let source = Source::follow_ahead(queue::queue(queue)?, user_data, events, 1)?;
-            place.put(give(source));
-            Ok(())
+            Ok(give(source))
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::arguments::{optional_text, place, text, timeout};
 use crate::call::{self, quorate_text_t, text_entry};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory::{self, list, one};
 use crate::operation::complete;
@@ -99,17 +99,15 @@ pub unsafe extern "C" fn quorate_service_open(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(service, "service")?;
+        output_entry(service, "service", error, || {
             let client = self::client(client)?;
             let name = text(name, "service")?;
             let runtime = runtime::handle()?;
             let _inside = runtime.enter();
-            place.put(give(Inherited::new(Service {
+            Ok(give(Inherited::new(Service {
                 handle: client.service(name)?,
                 picks: Mutex::new(Picks::default()),
-            })));
-            Ok(())
+            })))
         })
     }
 }
@@ -117,10 +115,8 @@ pub unsafe extern "C" fn quorate_service_open(
 /// Frees a service and sets the program's pointer to NULL. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_service_free(service: *mut *mut quorate_service_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(service) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(service) }));
 }
 
 /// The view of this moment, from memory, without waiting; NULL while nothing is known. Free it

@@ -9,6 +9,7 @@ use bumpalo::Bump;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::defect;
 
+use crate::arguments::place;
 use crate::memory;
 use crate::thread_cancellation::Deferred;
 
@@ -152,6 +153,26 @@ pub(crate) unsafe fn entry<P: Into<Progress>>(
         Ok(Progress::Done) => quorate_code_t::QUORATE_OK,
         Ok(Progress::Pending) => quorate_code_t::QUORATE_PENDING,
         Err(failed) => failed.code().into(),
+    }
+}
+
+/// [`entry`], for a function that makes `what` for the program. The output is NULL after a failure.
+///
+/// # Safety
+/// Both pointers are null or can be written to.
+#[inline]
+pub(crate) unsafe fn output_entry<T>(
+    output: *mut *mut T,
+    what: &str,
+    error: *mut *mut quorate_error_t,
+    body: impl FnOnce() -> Result<*mut T, Error>,
+) -> quorate_code_t {
+    // SAFETY: as the caller promises.
+    unsafe {
+        entry(error, || {
+            let place = place(output, what)?;
+            body().map(|made| place.put(made))
+        })
     }
 }
 

@@ -9,8 +9,8 @@ use quorate::lock::HoldLimits;
 use quorate::{Check, Error};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{milliseconds, place};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::arguments::milliseconds;
+use crate::error::{output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
 use crate::queue::{self, quorate_queue_t};
@@ -75,8 +75,7 @@ pub unsafe extern "C" fn quorate_hold_check_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(check, "hold check")?;
+        output_entry(check, "hold check", error, || {
             let mut limits = HoldLimits::new();
             let checks = limits.checks(milliseconds(interval_ms, "interval_ms")?);
             let unreported = Arc::new(Mutex::new(Vec::new()));
@@ -85,12 +84,11 @@ pub unsafe extern "C" fn quorate_hold_check_open(
                 requested.lock().push(check);
                 Ok(Event::Check)
             });
-            place.put(give(Inherited::new(State {
+            Ok(give(Inherited::new(State {
                 limits,
                 unreported,
                 _source: Source::follow(queue::queue(queue)?, user_data, events)?,
-            })));
-            Ok(())
+            })))
         })
     }
 }

@@ -156,10 +156,8 @@ pub unsafe extern "C" fn quorate_lease_revoke(
 /// background. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_lease_free(lease: *mut *mut quorate_lease_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(lease) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(lease) }));
 }
 
 /// What a server knows of a lease. More fields may follow in a newer library.

@@ -565,8 +565,6 @@ pub unsafe extern "C" fn quorate_lock_unlock(
 /// the background. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_lock_free(lock: *mut *mut quorate_lock_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(lock) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(lock) }));
 }

@@ -15,9 +15,9 @@ use quorate_bridge::{Inherited, ending};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio_util::sync::CancellationToken;
 
-use crate::arguments::{invalid, place, timeout};
+use crate::arguments::{invalid, timeout};
 use crate::cancel::{Cancel, block_for, cancelled, optional, quorate_cancel_t};
-use crate::error::{Progress, entry, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, output_entry, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give};
 use crate::queue::{self, Queue, quorate_queue_t};
@@ -247,15 +247,13 @@ pub unsafe extern "C" fn quorate_operation_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(operation, "operation")?;
-            place.put(give(Inherited::new(Cancel::Operation(Operation {
+        output_entry(operation, "operation", error, || {
+            Ok(give(Inherited::new(Cancel::Operation(Operation {
                 queue: queue::queue(queue)?,
                 user_data: UserData(user_data),
                 fired: Mutex::new(CancellationToken::new()),
                 pending: Mutex::new(None),
-            }))));
-            Ok(())
+            }))))
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::arguments::{
 use crate::call::{own_bytes, quorate_text_t, text_entry};
 use crate::cancel::{optional, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lanes::run_jobs;
@@ -111,8 +111,7 @@ pub unsafe extern "C" fn quorate_partitions_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(group, "group")?;
+        output_entry(group, "group", error, || {
             let given = arguments::options(options)?;
             let mut group = self::client(client)?
                 .partitions(text(name, "name")?)
@@ -133,8 +132,7 @@ pub unsafe extern "C" fn quorate_partitions_open(
                 group = group.register(instance);
             }
             group.check()?;
-            place.put(give(Inherited::new(group)));
-            Ok(())
+            Ok(give(Inherited::new(group)))
         })
     }
 }

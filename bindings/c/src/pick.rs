@@ -10,11 +10,11 @@ use antidote::Mutex;
 use quorate::{Error, Instance, Outcome, PickOptions, Why};
 use quorate_bridge::Inherited;
 
-use crate::arguments::{self, Options, bytes, initialise, invalid, place, text, texts, timeout};
+use crate::arguments::{self, Options, bytes, initialise, invalid, text, texts, timeout};
 use crate::call::{quorate_call_t, with_call};
 use crate::client::{client, quorate_client_t};
 use crate::discovery::{quorate_service_t, service};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::memory;
 use crate::route::Routed;
@@ -207,14 +207,12 @@ pub unsafe extern "C" fn quorate_pick_call(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(pick, "pick")?;
+        output_entry(pick, "pick", error, || {
             let client = self::client(client)?;
             let service = text(service, "service")?;
-            place.put(with_call(call, |call| {
+            with_call(call, |call| {
                 pick_handle(options, |options| client.pick_call(service, options, call))
-            })?);
-            Ok(())
+            })
         })
     }
 }
@@ -246,13 +244,11 @@ pub unsafe extern "C" fn quorate_service_pick_call(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(pick, "pick")?;
+        output_entry(pick, "pick", error, || {
             let service = self::service(service)?;
-            place.put(with_call(call, |call| {
+            with_call(call, |call| {
                 pick_handle(options, |options| service.pick_call(options, call))
-            })?);
-            Ok(())
+            })
         })
     }
 }
@@ -349,11 +345,9 @@ pub unsafe extern "C" fn quorate_pick_instance(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(instance, "instance")?;
+        output_entry(instance, "instance", error, || {
             let chosen = &borrow(pick)?.instance;
-            place.put(memory::own(|memory| view::instance(memory, chosen)));
-            Ok(())
+            Ok(memory::own(|memory| view::instance(memory, chosen)))
         })
     }
 }
@@ -434,10 +428,8 @@ pub unsafe extern "C" fn quorate_pick_report_refused(
 /// Frees a pick and sets the program's pointer to NULL. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_pick_free(pick: *mut *mut quorate_pick_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(pick) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(pick) }));
 }
 
 /// Whether to make a retry with this pick: its instance is not an excluded one, and the service's retry

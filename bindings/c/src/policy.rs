@@ -134,8 +134,6 @@ pub unsafe extern "C" fn quorate_admission_audited(admission: *const quorate_adm
 /// Ends an admitted call, and sets the program's pointer to NULL. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_admission_free(admission: *mut *mut quorate_admission_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(admission) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(admission) }));
 }

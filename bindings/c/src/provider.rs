@@ -6,11 +6,11 @@ use std::time::Duration;
 use bumpalo::Bump;
 use quorate::exchange::{self, Incoming, Rejected, Served};
 
-use crate::arguments::{bytes, optional_text, place, quorate_label_t, text, timeout};
+use crate::arguments::{bytes, optional_text, quorate_label_t, text, timeout};
 use crate::call::{lossy, quorate_call_t, quorate_text_t, text_entry, with_call};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::memory;
 use crate::operation::try_complete;
 
@@ -112,8 +112,7 @@ pub unsafe extern "C" fn quorate_provider_receive(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(received, "received request")?;
+        output_entry(received, "received request", error, || {
             let (client, service) = (self::client(client)?, text(service, "service")?);
             let certificate = Some(bytes(der, der_size, "certificate")?).filter(|_| !der.is_null());
             let read = with_call(call, |call| {
@@ -124,13 +123,12 @@ pub unsafe extern "C" fn quorate_provider_receive(
                 };
                 Ok(client.receive(service, &incoming))
             })?;
-            place.put(memory::own(|memory| quorate_received_t {
+            Ok(memory::own(|memory| quorate_received_t {
                 caller: memory::text(memory, &read.caller),
                 verified: read.is_verified,
                 propagated: pairs(memory, &read.propagated),
                 propagated_count: read.propagated.len(),
-            }));
-            Ok(())
+            }))
         })
     }
 }
@@ -160,8 +158,7 @@ pub unsafe extern "C" fn quorate_provider_reject(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(rejection, "rejection")?;
+        output_entry(rejection, "rejection", error, || {
             let rejected = Rejected {
                 code: text(name, "error's name")?,
                 message: &lossy(message),
@@ -169,13 +166,12 @@ pub unsafe extern "C" fn quorate_provider_reject(
                 refused: optional_text(refused, "refusal")?,
             };
             let response = rejected.response(grpc);
-            place.put(memory::own(|memory| quorate_response_t {
+            Ok(memory::own(|memory| quorate_response_t {
                 status: response.status.into(),
                 headers: pairs(memory, &response.headers),
                 header_count: response.headers.len(),
                 body: memory::text(memory, &response.body),
-            }));
-            Ok(())
+            }))
         })
     }
 }

@@ -14,10 +14,10 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
-use crate::arguments::{invalid, place, timeout};
+use crate::arguments::{invalid, timeout};
 use crate::callback_thread::CallbackThread;
 use crate::cancel::{Interrupt, cancelled, optional, quorate_cancel_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::{Event, quorate_event_free, quorate_event_t};
 use crate::handle::{borrow, give, opaque, peek, take};
 use crate::log;
@@ -215,16 +215,14 @@ pub unsafe extern "C" fn quorate_queue_open(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(queue, "queue")?;
+        output_entry(queue, "queue", error, || {
             let made = Queue::new().map_err(|error| {
                 Error::new(
                     ErrorCode::ResourceExhausted,
                     format!("cannot create a queue: {error}"),
                 )
             })?;
-            place.put(give(Inherited::new(Arc::new(made))));
-            Ok(())
+            Ok(give(Inherited::new(Arc::new(made))))
         })
     }
 }
@@ -277,8 +275,7 @@ pub unsafe extern "C" fn quorate_queue_next(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(event, "event")?;
+        output_entry(event, "event", error, || {
             let queue = self::queue(queue)?;
             let cancel = optional(cancel)?;
             if queue.dispatched.load(Ordering::SeqCst) {
@@ -287,8 +284,7 @@ pub unsafe extern "C" fn quorate_queue_next(
                     "this queue delivers its events to a callback",
                 ));
             }
-            place.put(queue.next(timeout(timeout_ms), cancel)?);
-            Ok(())
+            queue.next(timeout(timeout_ms), cancel)
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::arguments::{
 };
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::event::Event;
 use crate::handle::{borrow, give, opaque, take};
 use crate::operation::{begin_and_complete, complete};
@@ -307,8 +307,7 @@ pub unsafe extern "C" fn quorate_registration_notify(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(watch, "watch")?;
+        output_entry(watch, "watch", error, || {
             let state = borrow(registration)?;
             let queue = queue::queue(queue)?;
             let reason = state.holding.ask(Registered::eviction)?;
@@ -318,8 +317,7 @@ pub unsafe extern "C" fn quorate_registration_notify(
                 lost.await.then_some(())?;
                 Some(Event::Evicted(reason.await))
             };
-            place.put(give(Source::once(queue, user_data, evicted)?));
-            Ok(())
+            Ok(give(Source::once(queue, user_data, evicted)?))
         })
     }
 }
@@ -342,8 +340,7 @@ pub unsafe extern "C" fn quorate_registration_check(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            let place = place(watch, "watch")?;
+        output_entry(watch, "watch", error, || {
             let state = borrow(registration)?;
             let queue = queue::queue(queue)?;
             let interval = milliseconds(interval_ms, "interval_ms")?;
@@ -353,8 +350,7 @@ pub unsafe extern "C" fn quorate_registration_check(
                 *question.lock() = Some(check);
                 Ok(Event::Check)
             });
-            place.put(give(Source::follow(queue, user_data, events)?));
-            Ok(())
+            Ok(give(Source::follow(queue, user_data, events)?))
         })
     }
 }
@@ -379,8 +375,6 @@ pub unsafe extern "C" fn quorate_registration_report(
 /// in the background. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_registration_free(registration: *mut *mut quorate_registration_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(registration) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(registration) }));
 }

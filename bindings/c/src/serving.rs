@@ -18,7 +18,7 @@ use tokio::sync::Mutex;
 use crate::arguments::place;
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::operation::{begin_and_complete, complete};
 use crate::options::quorate_instance_options_t;
@@ -110,8 +110,7 @@ pub unsafe extern "C" fn quorate_serving_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(serving, "serving handle")?;
+        output_entry(serving, "serving handle", error, || {
             let client = Client::clone(self::client(client)?);
             let wanted = registration::wanted(service, address, options)?;
             let (runtime, serving) = (runtime::handle()?, Arc::<Serving>::default());
@@ -129,7 +128,7 @@ pub unsafe extern "C" fn quorate_serving_open(
                     print_notice(&format!("the server is not registered: {error}"));
                 }
             }));
-            place.put(give(Inherited::new(State {
+            Ok(give(Inherited::new(State {
                 drain: Arc::new(Drain {
                     serving,
                     opened: Instant::now(),
@@ -139,8 +138,7 @@ pub unsafe extern "C" fn quorate_serving_open(
                 }),
                 registered,
                 runtime,
-            })));
-            Ok(())
+            })))
         })
     }
 }

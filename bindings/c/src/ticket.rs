@@ -3,10 +3,10 @@
 use quorate::{Error, ErrorCode, ServiceHandle};
 use quorate_bridge::{Choices, Tickets};
 
-use crate::arguments::{invalid, place, write_optional};
+use crate::arguments::{invalid, write_optional};
 use crate::call::{quorate_call_t, with_call};
 use crate::discovery::quorate_service_t;
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give};
 use crate::pick::{self, Pick, quorate_pick_options_t, quorate_pick_t, with_options};
 
@@ -99,15 +99,13 @@ pub unsafe extern "C" fn quorate_ticket_describe(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(description, "description")?;
+        output_entry(description, "description", error, || {
             let picks = borrow(service)?.get()?.picks.lock();
             let picked = picks.tickets.get(ticket).ok_or_else(|| {
                 let message = format!("ticket {ticket} is not an unreported pick of this handle");
                 Error::new(ErrorCode::NotFound, message)
             })?;
-            place.put(give(Pick::describing(picked)));
-            Ok(())
+            Ok(give(Pick::describing(picked)))
         })
     }
 }

@@ -12,7 +12,7 @@ use quorate_bridge::Optional;
 use crate::arguments::{bytes, choice, place};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::kv::{
     put_options, put_result, quorate_put_options_t, quorate_put_result_t, quorate_range_options_t,
@@ -72,9 +72,8 @@ pub unsafe extern "C" fn quorate_txn_open(
 ) -> quorate_code_t {
     // SAFETY: as the crate's page asks of every caller.
     unsafe {
-        entry(error, || {
-            place(txn, "transaction")?.put(give(Mutex::new(Txn::new())));
-            Ok(())
+        output_entry(txn, "transaction", error, || {
+            Ok(give(Mutex::new(Txn::new())))
         })
     }
 }
@@ -82,10 +81,8 @@ pub unsafe extern "C" fn quorate_txn_open(
 /// Frees a transaction and sets the program's pointer to NULL. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_txn_free(txn: *mut *mut quorate_txn_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(txn) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(txn) }));
 }
 
 fn comparison(number: i32) -> Result<Comparison, Error> {

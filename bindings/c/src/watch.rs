@@ -321,10 +321,8 @@ pub unsafe extern "C" fn quorate_observe(
 /// on the dispatcher's thread may still have it. Does nothing with NULL.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn quorate_watch_free(watch: *mut *mut quorate_watch_t) {
-    plain((), || {
-        // SAFETY: as the crate's page asks of every caller.
-        drop(unsafe { take(watch) });
-    });
+    // SAFETY: as the crate's page asks of every caller.
+    plain((), || drop(unsafe { take(watch) }));
 }
 
 #[cfg(test)]

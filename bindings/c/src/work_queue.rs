@@ -17,7 +17,7 @@ use crate::arguments::{
 use crate::call::lossy;
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{Progress, entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
@@ -112,8 +112,7 @@ pub unsafe extern "C" fn quorate_work_queue_open(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            let place = place(queue, "work queue")?;
+        output_entry(queue, "work queue", error, || {
             let client = self::client(client)?;
             let name = text(name, "name")?;
             let given = arguments::options(options)?;
@@ -133,11 +132,10 @@ pub unsafe extern "C" fn quorate_work_queue_open(
             if given.opens_on_release != 0 {
                 queue = queue.opens_on_release();
             }
-            place.put(give(State {
+            Ok(give(State {
                 queue: Inherited::new(queue),
                 name: c_text(name),
-            }));
-            Ok(())
+            }))
         })
     }
 }
