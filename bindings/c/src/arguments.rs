@@ -5,7 +5,10 @@ use std::ffi::{CStr, c_char, c_void};
 use std::time::Duration;
 use std::{mem, ptr, slice};
 
+use bumpalo::Bump;
 use quorate::{Error, ErrorCode};
+
+use crate::memory;
 
 /// An error about an argument.
 pub(crate) fn invalid(message: impl Into<String>) -> Error {
@@ -211,6 +214,15 @@ pub(crate) unsafe fn write_optional<T: Copy>(place: *mut T, value: T) {
     }
 }
 
+/// The delivery of a number or a flag that the program may ignore.
+///
+/// # Safety
+/// `place` is null, or can be written to when the call ends.
+pub(crate) unsafe fn writing<T: Copy>(place: *mut T) -> impl FnOnce(T) {
+    // SAFETY: as the caller promises.
+    move |value| unsafe { write_optional(place, value) }
+}
+
 /// A place that can be written to; NULL is there until it is.
 pub(crate) struct Place<T>(*mut *mut T);
 
@@ -219,6 +231,16 @@ impl<T> Place<T> {
     pub(crate) fn put(self, result: *mut T) {
         // SAFETY: whoever made it promised that it can be written to, for the length of the call.
         unsafe { self.0.write(result) };
+    }
+
+    /// The delivery of a call that waits: hands over what `make` makes of its result.
+    pub(crate) fn making<R>(self, make: impl FnOnce(R) -> *mut T) -> impl FnOnce(R) {
+        |result| self.put(make(result))
+    }
+
+    /// The same for a struct, which `read` builds in its own memory.
+    pub(crate) fn reading<R>(self, read: impl FnOnce(&Bump, &R) -> T) -> impl FnOnce(R) {
+        self.making(|result| memory::own(|memory| read(memory, &result)))
     }
 }
 

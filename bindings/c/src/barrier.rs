@@ -5,7 +5,7 @@ use std::ffi::c_char;
 use quorate::barrier::DoubleBarrier;
 use quorate_bridge::Optional;
 
-use crate::arguments::{place, text, timeout, write_optional};
+use crate::arguments::{place, text, timeout, writing};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, quorate_code_t, quorate_error_t};
@@ -80,9 +80,7 @@ pub unsafe extern "C" fn quorate_barrier_remove(
         entry(error, || {
             let barrier = self::client(client)?.barrier(text(name, "name")?);
             let work = async move { barrier.remove().await };
-            complete(work, timeout_ms, cancel, move |was_there| {
-                write_optional(removed, was_there);
-            })
+            complete(work, timeout_ms, cancel, writing(removed))
         })
     }
 }

@@ -12,7 +12,7 @@ use crate::arguments::place;
 use crate::cancel::quorate_cancel_t;
 use crate::error::{self, entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
-use crate::memory::{self, list, one, text, texts};
+use crate::memory::{self, one, structs, text, texts};
 use crate::operation::{begin_and_complete, complete};
 use crate::options::{self, quorate_client_options_t};
 use crate::runtime;
@@ -78,12 +78,8 @@ pub unsafe extern "C" fn quorate_client_connected(
     unsafe {
         entry(error, || {
             let client = self::client(client)?.clone();
-            complete(
-                async move { client.connected().await },
-                timeout_ms,
-                cancel,
-                drop,
-            )
+            let work = async move { client.connected().await };
+            complete(work, timeout_ms, cancel, drop)
         })
     }
 }
@@ -357,10 +353,7 @@ pub unsafe extern "C" fn quorate_server_status(
             let work = async move { Ok(client.server_status().await) };
             complete(work, timeout_ms, cancel, |all| {
                 place.put(memory::own(|memory| quorate_server_list_t {
-                    servers: list(
-                        memory,
-                        all.iter().map(|status| one(memory, server(memory, status))),
-                    ),
+                    servers: structs(memory, &all, server),
                     server_count: all.len(),
                 }));
             })

@@ -292,11 +292,8 @@ pub unsafe extern "C" fn quorate_config_next_candidate(
             let place = place(candidate, "candidate")?;
             let config = started(config)?;
             let work = async move { config.next_candidate().await };
-            complete(work, timeout_ms, cancel, |next| {
-                place.put(memory::own(|memory| {
-                    config_snapshot::snapshot(memory, &next)
-                }));
-            })
+            let deliver = place.reading(config_snapshot::snapshot);
+            complete(work, timeout_ms, cancel, deliver)
         })
     }
 }

@@ -8,7 +8,7 @@ use quorate::config::{ConfigSnapshot, ConfigValue};
 
 use crate::arguments::{array, bytes, text};
 use crate::error::plain;
-use crate::memory::{self, list, one};
+use crate::memory::{self, structs};
 
 /// One key of a configuration. More fields may follow in a newer library.
 #[repr(C)]
@@ -47,10 +47,9 @@ pub(crate) fn value(memory: &Bump, value: &ConfigValue) -> quorate_config_value_
 }
 
 pub(crate) fn snapshot(memory: &Bump, snapshot: &ConfigSnapshot) -> quorate_config_snapshot_t {
-    let values = snapshot.iter().map(|each| one(memory, value(memory, each)));
     quorate_config_snapshot_t {
         revision: snapshot.revision(),
-        values: list(memory, values),
+        values: structs(memory, snapshot.iter(), value),
         value_count: snapshot.len(),
     }
 }

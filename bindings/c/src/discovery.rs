@@ -12,7 +12,7 @@ use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
-use crate::memory::{self, list, one};
+use crate::memory::{self, structs};
 use crate::operation::complete;
 use crate::runtime;
 use crate::ticket::Picks;
@@ -73,9 +73,7 @@ pub unsafe extern "C" fn quorate_discover(
                     None => client.discover(&service).await,
                 }
             };
-            complete(discovery, -1, cancel, |found| {
-                place.put(memory::own(|memory| view::view(memory, &found)));
-            })
+            complete(discovery, -1, cancel, place.reading(view::view))
         })
     }
 }
@@ -229,10 +227,7 @@ pub unsafe extern "C" fn quorate_list_services(
             let work = async move { client.list_services(namespace.as_deref()).await };
             complete(work, timeout_ms, cancel, |all| {
                 place.put(memory::own(|memory| quorate_summary_list_t {
-                    services: list(
-                        memory,
-                        all.iter().map(|of| one(memory, summary(memory, of))),
-                    ),
+                    services: structs(memory, &all, summary),
                     service_count: all.len(),
                 }));
             })

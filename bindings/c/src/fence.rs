@@ -70,9 +70,7 @@ pub unsafe extern "C" fn quorate_lock_txn(
             let txn = borrow(txn)?.lock().clone();
             let fence = borrow(lock)?.fence()?.clone();
             let work = async move { fence.txn(txn).await };
-            complete(work, timeout_ms, cancel, |done| {
-                place.put(memory::own(|memory| txn_result(memory, &done)));
-            })
+            complete(work, timeout_ms, cancel, place.reading(txn_result))
         })
     }
 }
@@ -137,9 +135,7 @@ pub unsafe extern "C" fn quorate_leadership_register(
             let fence = borrow(leadership)?.fence()?.clone();
             let wanted = registration::wanted(service, address, options)?;
             let work = async move { fence.register(wanted).await };
-            complete(work, timeout_ms, cancel, |registered| {
-                place.put(registration::handle(registered));
-            })
+            complete(work, timeout_ms, cancel, place.making(registration::handle))
         })
     }
 }

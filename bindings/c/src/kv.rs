@@ -7,11 +7,11 @@ use quorate::Error;
 use quorate::kv::{KeyValue, Order, PutOptions, PutResult, RangeOptions, RangeResult, SortBy};
 use quorate_bridge::Optional;
 
-use crate::arguments::{self, Options, bytes, choice, initialise, place, write_optional};
+use crate::arguments::{self, Options, bytes, choice, initialise, place, writing};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{entry, plain, quorate_code_t, quorate_error_t};
-use crate::memory::{self, list, one, optional};
+use crate::memory::{self, optional, structs};
 use crate::operation::complete;
 
 /// Bytes. A NUL follows, which does not count.
@@ -337,12 +337,8 @@ pub struct quorate_range_result_t {
 }
 
 pub(crate) fn range_result(memory: &Bump, result: &RangeResult) -> quorate_range_result_t {
-    let kvs = result
-        .kvs
-        .iter()
-        .map(|kv| one(memory, key_value(memory, kv)));
     quorate_range_result_t {
-        kvs: list(memory, kvs),
+        kvs: structs(memory, &result.kvs, key_value),
         kv_count: result.kvs.len(),
         count: result.count,
         revision: result.revision,
@@ -370,9 +366,7 @@ pub unsafe extern "C" fn quorate_range(
             let client = self::client(client)?.clone();
             let options = range_options(options)?;
             let work = async move { client.range(options).await };
-            complete(work, timeout_ms, cancel, |read| {
-                place.put(memory::own(|memory| range_result(memory, &read)));
-            })
+            complete(work, timeout_ms, cancel, place.reading(range_result))
         })
     }
 }
@@ -411,9 +405,7 @@ pub unsafe extern "C" fn quorate_delete(
                     client.delete(key).await
                 }
             };
-            complete(work, timeout_ms, cancel, move |count| {
-                write_optional(deleted, count);
-            })
+            complete(work, timeout_ms, cancel, writing(deleted))
         })
     }
 }

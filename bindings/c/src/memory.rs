@@ -74,6 +74,18 @@ pub(crate) fn list<T>(
     pointers.as_ptr()
 }
 
+/// A list of the structs that `read` makes of the items.
+pub(crate) fn structs<I: IntoIterator<IntoIter: ExactSizeIterator>, T>(
+    memory: &Bump,
+    items: I,
+    read: impl Fn(&Bump, I::Item) -> T,
+) -> *const *const T {
+    let structs = items
+        .into_iter()
+        .map(|item| one(memory, read(memory, item)));
+    list(memory, structs)
+}
+
 /// A list of copies of texts.
 pub(crate) fn texts(memory: &Bump, texts: &[String]) -> *const *const c_char {
     list(memory, texts.iter().map(|each| text(memory, each)))

@@ -121,9 +121,7 @@ pub unsafe extern "C" fn quorate_register(
             let client = self::client(client)?.clone();
             let wanted = wanted(service, address, options)?;
             let work = async move { client.register(wanted).await };
-            complete(work, timeout_ms, cancel, |registered| {
-                place.put(handle(registered));
-            })
+            complete(work, timeout_ms, cancel, place.making(handle))
         })
     }
 }

@@ -430,9 +430,7 @@ pub unsafe extern "C" fn quorate_txn_commit(
             let client = self::client(client)?.clone();
             let txn = borrow(txn)?.lock().clone();
             let work = async move { client.txn(txn).await };
-            complete(work, timeout_ms, cancel, |done| {
-                place.put(memory::own(|memory| txn_result(memory, &done)));
-            })
+            complete(work, timeout_ms, cancel, place.reading(txn_result))
         })
     }
 }

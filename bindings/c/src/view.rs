@@ -4,10 +4,10 @@ use std::ffi::c_char;
 use std::sync::Arc;
 
 use bumpalo::Bump;
-use quorate::{CacheState, Freshness, Instance, RemovalReason, Removed, ServiceEvent, ServiceView};
+use quorate::{CacheState, Instance, RemovalReason, Removed, ServiceEvent, ServiceView};
 
 use crate::arguments::quorate_label_t;
-use crate::memory::{list, one, text};
+use crate::memory::{one, structs, text};
 use crate::options::quorate_status_t;
 
 /// Where knowledge of a service comes from, best first.
@@ -191,34 +191,22 @@ pub(crate) fn instance(memory: &Bump, instance: &Instance) -> quorate_instance_t
     }
 }
 
-type Instances = *const *const quorate_instance_t;
-
-fn instances(memory: &Bump, some: &[Arc<Instance>]) -> Instances {
-    list(
-        memory,
-        some.iter()
-            .map(|one_of| one(memory, instance(memory, one_of))),
-    )
+fn instances(memory: &Bump, some: &[Arc<Instance>]) -> *const *const quorate_instance_t {
+    structs(memory, some, |memory, each| instance(memory, each))
 }
 
 pub(crate) fn view(memory: &Bump, view: &ServiceView) -> quorate_view_t {
-    let Freshness {
-        state,
-        epoch,
-        revision,
-        age,
-        complete,
-    } = view.freshness;
+    let freshness = view.freshness;
     quorate_view_t {
         service_namespace: text(memory, view.service.namespace()),
         service: text(memory, view.service.name()),
         instances: instances(memory, &view.instances),
         instance_count: view.instances.len(),
-        epoch,
-        revision,
-        age_ms: i64::try_from(age.as_millis()).unwrap_or(i64::MAX),
-        state: state.into(),
-        complete,
+        epoch: freshness.epoch,
+        revision: freshness.revision,
+        age_ms: i64::try_from(freshness.age.as_millis()).unwrap_or(i64::MAX),
+        state: freshness.state.into(),
+        complete: freshness.complete,
     }
 }
 
@@ -244,13 +232,10 @@ pub(crate) fn service_event(
         ServiceEvent::State { .. } => (Change::QUORATE_SERVICE_STATE, nothing),
         _ => (Change::QUORATE_SERVICE_SNAPSHOT, nothing),
     };
-    let gone = removed.iter().map(|removed| {
-        let gone = quorate_removed_t {
-            instance: one(memory, instance(memory, &removed.instance)),
-            reason: removed.reason.into(),
-        };
-        one(memory, gone)
-    });
+    let gone = |memory: &Bump, removed: &Removed| quorate_removed_t {
+        instance: one(memory, instance(memory, &removed.instance)),
+        reason: removed.reason.into(),
+    };
     quorate_service_event_t {
         change,
         view: one(memory, view(memory, after)),
@@ -258,7 +243,7 @@ pub(crate) fn service_event(
         added_count: added.len(),
         updated: instances(memory, updated),
         updated_count: updated.len(),
-        removed: list(memory, gone),
+        removed: structs(memory, removed, gone),
         removed_count: removed.len(),
     }
 }

@@ -5,11 +5,11 @@ use std::ffi::{c_char, c_void};
 use quorate::Error;
 use quorate::queue::ItemState;
 
-use crate::arguments::{array, bytes, optional_text, place, text, write_optional};
+use crate::arguments::{array, bytes, optional_text, place, text, writing};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
-use crate::memory::{self, list, one};
+use crate::memory::{self, structs};
 use crate::operation::complete;
 use crate::work_queue::{
     item_options, queue, quorate_work_item_options_t, quorate_work_item_t, quorate_work_queue_t,
@@ -129,14 +129,8 @@ pub unsafe extern "C" fn quorate_work_queue_items(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            list_items(
-                queue,
-                text(state, "state").and_then(str::parse),
-                limit,
-                timeout_ms,
-                cancel,
-                items,
-            )
+            let state = text(state, "state").and_then(str::parse);
+            list_items(queue, state, limit, timeout_ms, cancel, items)
         })
     }
 }
@@ -156,14 +150,9 @@ unsafe fn list_items(
         let (place, queue, state) = (place(items, "items")?, self::queue(queue)?, state?);
         let work = async move { queue.items(state, limit).await };
         complete(work, timeout_ms, cancel, |found| {
-            place.put(memory::own(|memory| {
-                let items = found
-                    .iter()
-                    .map(|item| one(memory, work_item(memory, item)));
-                quorate_work_item_list_t {
-                    items: list(memory, items),
-                    item_count: found.len(),
-                }
+            place.put(memory::own(|memory| quorate_work_item_list_t {
+                items: structs(memory, &found, work_item),
+                item_count: found.len(),
             }));
         })
     }
@@ -187,9 +176,7 @@ pub unsafe extern "C" fn quorate_work_queue_retry(
         entry(error, || {
             let (queue, id) = (self::queue(queue)?, text(id, "id")?.to_owned());
             let work = async move { queue.retry(&id).await };
-            complete(work, timeout_ms, cancel, move |is_found| {
-                write_optional(found, is_found)
-            })
+            complete(work, timeout_ms, cancel, writing(found))
         })
     }
 }
@@ -212,9 +199,7 @@ pub unsafe extern "C" fn quorate_work_queue_remove(
         entry(error, || {
             let (queue, id) = (self::queue(queue)?, text(id, "id")?.to_owned());
             let work = async move { queue.remove(&id).await };
-            complete(work, timeout_ms, cancel, move |is_found| {
-                write_optional(found, is_found)
-            })
+            complete(work, timeout_ms, cancel, writing(found))
         })
     }
 }
@@ -252,12 +237,8 @@ pub unsafe extern "C" fn quorate_work_queue_resume(
     unsafe {
         entry(error, || {
             let queue = self::queue(queue)?;
-            complete(
-                async move { queue.resume().await },
-                timeout_ms,
-                cancel,
-                drop,
-            )
+            let work = async move { queue.resume().await };
+            complete(work, timeout_ms, cancel, drop)
         })
     }
 }
@@ -276,12 +257,8 @@ pub unsafe extern "C" fn quorate_work_queue_release(
     unsafe {
         entry(error, || {
             let queue = self::queue(queue)?;
-            complete(
-                async move { queue.release().await },
-                timeout_ms,
-                cancel,
-                drop,
-            )
+            let work = async move { queue.release().await };
+            complete(work, timeout_ms, cancel, drop)
         })
     }
 }
@@ -400,9 +377,7 @@ pub unsafe extern "C" fn quorate_work_queue_requeue_dead_letters(
         entry(error, || {
             let queue = self::queue(queue)?;
             let work = async move { queue.requeue_dead_letters().await };
-            complete(work, timeout_ms, cancel, move |requeued| {
-                write_optional(count, requeued);
-            })
+            complete(work, timeout_ms, cancel, writing(count))
         })
     }
 }
@@ -424,9 +399,7 @@ pub unsafe extern "C" fn quorate_work_queue_purge(
         entry(error, || {
             let queue = self::queue(queue)?;
             let work = async move { queue.purge().await };
-            complete(work, timeout_ms, cancel, move |deleted| {
-                write_optional(count, deleted);
-            })
+            complete(work, timeout_ms, cancel, writing(count))
         })
     }
 }
