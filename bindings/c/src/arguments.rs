@@ -169,9 +169,12 @@ pub(crate) fn optional_number<T: TryFrom<i64>>(value: i64, what: &str) -> Result
     if value == i64::from(QUORATE_UNSET) {
         return Ok(None);
     }
-    let number =
-        T::try_from(value).map_err(|_| invalid(format!("{what} is out of range: {value}")));
-    number.map(Some)
+    number(value, what).map(Some)
+}
+
+/// A number that must fit `T`.
+pub(crate) fn number<T: TryFrom<i64>>(value: i64, what: &str) -> Result<T, Error> {
+    T::try_from(value).map_err(|_| invalid(format!("{what} is out of range: {value}")))
 }
 
 /// What a number of an enum of the header stands for.
@@ -221,6 +224,18 @@ pub(crate) unsafe fn write_optional<T: Copy>(place: *mut T, value: T) {
 pub(crate) unsafe fn writing<T: Copy>(place: *mut T) -> impl FnOnce(T) {
     // SAFETY: as the caller promises.
     move |value| unsafe { write_optional(place, value) }
+}
+
+/// The delivery of a flag that is the call's whole result, and so cannot be ignored.
+///
+/// # Safety
+/// As [`writing`].
+pub(crate) unsafe fn answering(place: *mut bool) -> Result<impl FnOnce(bool), Error> {
+    if place.is_null() {
+        return Err(invalid("the output pointer for the result is NULL"));
+    }
+    // SAFETY: as the caller promises.
+    Ok(unsafe { writing(place) })
 }
 
 /// A place that can be written to; NULL is there until it is.

@@ -11,6 +11,7 @@ use crate::thread_cancellation::Deferred;
 
 /// A callback thread that is started at most once, and joined by every caller that closes its
 /// owner.
+#[derive(Default)]
 pub(crate) struct CallbackThread {
     /// Locked during a join, so that a second caller waits too.
     handle: Mutex<Option<JoinHandle<()>>>,
@@ -18,13 +19,6 @@ pub(crate) struct CallbackThread {
 }
 
 impl CallbackThread {
-    pub(crate) fn new() -> Self {
-        Self {
-            handle: Mutex::new(None),
-            id: Arc::default(),
-        }
-    }
-
     pub(crate) fn start(
         &self,
         name: &str,

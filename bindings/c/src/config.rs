@@ -227,7 +227,7 @@ pub unsafe extern "C" fn quorate_config_open(
             let place = place(config, "configuration")?;
             let given = arguments::options(options)?;
             let request = request(client, prefix, &given, timeout_ms)?;
-            let validating = CallbackThread::new();
+            let validating = CallbackThread::default();
             let Some(callback) = given.validator else {
                 return complete(async move { request.open().await }, -1, cancel, |config| {
                     place.put(handle(config, validating, false));
@@ -268,7 +268,7 @@ pub unsafe extern "C" fn quorate_config_start(
                 return Err(invalid("a validator needs quorate_config_open()"));
             }
             let config = request(client, prefix, &given, timeout_ms)?.start(true)?;
-            Ok(handle(config, CallbackThread::new(), true))
+            Ok(handle(config, CallbackThread::default(), true))
         })
     }
 }

@@ -7,12 +7,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::FutureExt;
+use quorate::Error;
 use quorate::lock::{self, HoldLimits, LockGuard, LockRequest};
 use quorate::runner::{Subject, Work};
-use quorate::{Client, Error};
 use quorate_bridge::{Granted, Guard, Holding, Inherited};
 
-use crate::arguments::{self, Options, initialise, milliseconds, place, text, timeout};
+use crate::arguments::{
+    self, Options, answering, initialise, milliseconds, place, text, timeout, write_optional,
+};
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
 use crate::error::{Progress, entry, plain, quorate_code_t, quorate_error_t};
@@ -186,6 +188,27 @@ pub(crate) unsafe fn limits(options: *const quorate_hold_options_t) -> Result<Ho
     }
 }
 
+/// The request for a lock or, with a `limit`, for a semaphore's permit.
+///
+/// # Safety
+/// The crate's contract for callers.
+unsafe fn request(
+    client: *const quorate_client_t,
+    name: *const c_char,
+    limit: Option<u32>,
+    options: *const quorate_hold_options_t,
+) -> Result<LockRequest, Error> {
+    // SAFETY: as the caller promises.
+    unsafe {
+        let (client, name) = (self::client(client)?, text(name, "name")?);
+        let request = match limit {
+            Some(limit) => client.semaphore(name, limit),
+            None => client.lock(name),
+        };
+        Ok(request.ttl(ttl(options)?).limits(limits(options)?))
+    }
+}
+
 /// The response to a lock that is not free.
 #[derive(Clone, Copy)]
 enum Busy {
@@ -198,11 +221,8 @@ enum Busy {
 /// # Safety
 /// The crate's contract for callers.
 unsafe fn acquire(
-    request: impl FnOnce(&Client, &str) -> LockRequest,
+    request: impl FnOnce() -> Result<LockRequest, Error>,
     busy: Busy,
-    client: *const quorate_client_t,
-    name: *const c_char,
-    options: *const quorate_hold_options_t,
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
     lock: *mut *mut quorate_lock_t,
@@ -211,11 +231,7 @@ unsafe fn acquire(
     // SAFETY: as the caller promises.
     unsafe {
         entry(error, || {
-            let place = place(lock, "lock")?;
-            let client = self::client(client)?;
-            let request = request(client, text(name, "name")?)
-                .ttl(ttl(options)?)
-                .limits(limits(options)?);
+            let (place, request) = (place(lock, "lock")?, request()?);
             let (work, timeout_ms) = match (busy, timeout(timeout_ms)) {
                 // The request keeps the time, as it also leaves the wait queue.
                 (Busy::Wait, Some(limit)) => (request.timeout(limit).acquire().boxed(), -1),
@@ -246,20 +262,10 @@ pub unsafe extern "C" fn quorate_lock(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.lock(name);
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Wait,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            lock,
-            error,
-        )
+        let request = || request(client, name, None, options);
+        acquire(request, Busy::Wait, timeout_ms, cancel, lock, error)
     }
 }
 
@@ -277,20 +283,10 @@ pub unsafe extern "C" fn quorate_try_lock(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.lock(name);
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Fail,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            lock,
-            error,
-        )
+        let request = || request(client, name, None, options);
+        acquire(request, Busy::Fail, timeout_ms, cancel, lock, error)
     }
 }
 
@@ -306,20 +302,10 @@ pub unsafe extern "C" fn quorate_lock_shared(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.lock(name).shared();
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Wait,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            lock,
-            error,
-        )
+        let request = || request(client, name, None, options).map(LockRequest::shared);
+        acquire(request, Busy::Wait, timeout_ms, cancel, lock, error)
     }
 }
 
@@ -334,20 +320,10 @@ pub unsafe extern "C" fn quorate_try_lock_shared(
     lock: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.lock(name).shared();
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Fail,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            lock,
-            error,
-        )
+        let request = || request(client, name, None, options).map(LockRequest::shared);
+        acquire(request, Busy::Fail, timeout_ms, cancel, lock, error)
     }
 }
 
@@ -366,20 +342,10 @@ pub unsafe extern "C" fn quorate_semaphore(
     permit: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.semaphore(name, limit);
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Wait,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            permit,
-            error,
-        )
+        let request = || request(client, name, Some(limit), options);
+        acquire(request, Busy::Wait, timeout_ms, cancel, permit, error)
     }
 }
 
@@ -396,20 +362,10 @@ pub unsafe extern "C" fn quorate_try_semaphore(
     permit: *mut *mut quorate_lock_t,
     error: *mut *mut quorate_error_t,
 ) -> quorate_code_t {
-    let request = |client: &Client, name: &str| client.semaphore(name, limit);
     // SAFETY: the crate's contract for callers.
     unsafe {
-        acquire(
-            request,
-            Busy::Fail,
-            client,
-            name,
-            options,
-            timeout_ms,
-            cancel,
-            permit,
-            error,
-        )
+        let request = || request(client, name, Some(limit), options);
+        acquire(request, Busy::Fail, timeout_ms, cancel, permit, error)
     }
 }
 
@@ -430,11 +386,9 @@ pub unsafe extern "C" fn quorate_lock_key(
 ) -> *const c_char {
     // SAFETY: as the crate's page asks of every caller.
     let terminated = unsafe { borrow(lock) }.ok().map(|state| &state.c_key);
-    if !size.is_null() {
-        let length = terminated.map_or(0, |key| key.len().saturating_sub(1));
-        // SAFETY: the crate's contract for callers.
-        unsafe { size.write(length) };
-    }
+    let length = terminated.map_or(0, |key| key.len().saturating_sub(1));
+    // SAFETY: the crate's contract for callers.
+    unsafe { write_optional(size, length) };
     terminated.map_or(ptr::null(), |key| key.as_ptr().cast())
 }
 
@@ -490,14 +444,11 @@ pub(crate) unsafe fn wait_lost<T: Send + Sync + 'static>(
     cancel: *mut quorate_cancel_t,
     lost: *mut bool,
 ) -> Result<Progress, Error> {
-    if lost.is_null() {
-        return Err(arguments::invalid(
-            "the output pointer for the result is NULL",
-        ));
-    }
+    // SAFETY: as the caller promises.
+    let deliver = unsafe { answering(lost) }?;
     let end = holding.wait_lost(timeout(timeout_ms))?;
     // SAFETY: as the caller promises.
-    unsafe { complete(end.map(Ok), -1, cancel, move |is_lost| lost.write(is_lost)) }
+    unsafe { complete(end.map(Ok), -1, cancel, deliver) }
 }
 
 /// Puts a QUORATE_EVENT_LOST with `user_data` into the queue when the lock is lost. Free the watch

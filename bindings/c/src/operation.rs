@@ -179,15 +179,9 @@ pub(crate) unsafe fn try_complete<T: Send + 'static>(
     cancel: *const quorate_cancel_t,
     deliver: impl FnOnce(T) -> Result<(), Error> + 'static,
 ) -> Result<Progress, Error> {
+    let begin = || Ok(runtime::until_exit(work));
     // SAFETY: as the caller promises.
-    unsafe {
-        run(
-            || Ok(runtime::until_exit(work)),
-            timeout_ms,
-            cancel,
-            deliver,
-        )
-    }
+    unsafe { run(begin, timeout_ms, cancel, deliver) }
 }
 
 /// [`complete`], for a call that takes effect as soon as `begin` has returned its work, such as a

@@ -9,8 +9,8 @@ use quorate::runner::Subject;
 use quorate_bridge::{Inherited, Optional};
 
 use crate::arguments::{
-    self, Options, QUORATE_UNSET, bytes, initialise, invalid, milliseconds, optional_number,
-    optional_text, place, text, texts, timeout,
+    self, Options, QUORATE_UNSET, answering, bytes, initialise, invalid, milliseconds,
+    optional_number, optional_text, place, text, texts, timeout,
 };
 use crate::call::{own_bytes, quorate_text_t, text_entry};
 use crate::cancel::{optional, quorate_cancel_t};
@@ -360,13 +360,9 @@ pub unsafe extern "C" fn quorate_partition_wait_stopping(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            if stopping.is_null() {
-                return Err(invalid("the output pointer for the result is NULL"));
-            }
+            let deliver = answering(stopping)?;
             let work = tenure(partition)?.wait_stopping(timeout(timeout_ms));
-            complete(work, -1, cancel, move |is_stopping| {
-                stopping.write(is_stopping);
-            })
+            complete(work, -1, cancel, deliver)
         })
     }
 }

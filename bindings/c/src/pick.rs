@@ -262,27 +262,26 @@ pub(crate) unsafe fn with_options(
     pick: impl FnOnce(&PickOptions<'_>) -> Result<quorate::Pick, Error>,
 ) -> Result<quorate::Pick, Error> {
     if options.is_null() {
-        pick(&PickOptions::default())
-    } else {
-        // SAFETY: as the caller promises.
-        let (options, sticky, exclude) = unsafe {
-            let options = arguments::options(options)?;
-            let sticky = bytes(options.sticky, options.sticky_size, "sticky key")?;
-            let exclude = texts(options.exclude, options.exclude_count, "excluded ids")?;
-            (options, sticky, exclude)
-        };
-        let wanted = if options.has_hash != 0 {
-            PickOptions {
-                hash: Some(options.hash),
-                exclude_ids: &[],
-            }
-        } else if options.sticky.is_null() {
-            PickOptions::default()
-        } else {
-            PickOptions::sticky(sticky)
-        };
-        pick(&wanted.excluding(&exclude))
+        return pick(&PickOptions::default());
     }
+    // SAFETY: as the caller promises.
+    let (options, sticky, exclude) = unsafe {
+        let options = arguments::options(options)?;
+        let sticky = bytes(options.sticky, options.sticky_size, "sticky key")?;
+        let exclude = texts(options.exclude, options.exclude_count, "excluded ids")?;
+        (options, sticky, exclude)
+    };
+    let wanted = if options.has_hash != 0 {
+        PickOptions {
+            hash: Some(options.hash),
+            exclude_ids: &[],
+        }
+    } else if options.sticky.is_null() {
+        PickOptions::default()
+    } else {
+        PickOptions::sticky(sticky)
+    };
+    pick(&wanted.excluding(&exclude))
 }
 
 /// Picks like [`with_options`], and returns a new handle that owns the pick.
@@ -455,10 +454,7 @@ pub unsafe extern "C" fn quorate_may_retry(
     plain(false, || {
         // SAFETY: as the crate's page asks of every caller.
         let (client, service) = unsafe { (self::client(client), text(service, "service")) };
-        let (Ok(client), Ok(service)) = (client, service) else {
-            return false;
-        };
-        client.may_retry(service)
+        client.is_ok_and(|client| service.is_ok_and(|service| client.may_retry(service)))
     })
 }
 

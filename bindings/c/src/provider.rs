@@ -83,10 +83,8 @@ pub unsafe extern "C" fn quorate_provider_wait(
     // SAFETY: the crate's contract for callers.
     unsafe {
         entry(error, || {
-            let (client, service) = (
-                self::client(client)?.clone(),
-                text(service, "service")?.to_owned(),
-            );
+            let client = self::client(client)?.clone();
+            let service = text(service, "service")?.to_owned();
             let work = async move { client.policy_known(&service).await };
             try_complete(work, timeout_ms, cancel, Ok)
         })
@@ -246,9 +244,8 @@ pub unsafe extern "C" fn quorate_provider_header_text(
     // SAFETY: the crate's contract for callers.
     unsafe {
         text_entry(encoded, error, || {
-            Ok(Some(exchange::header_text(bytes(
-                value, value_size, "value",
-            )?)))
+            let value = bytes(value, value_size, "value")?;
+            Ok(Some(exchange::header_text(value)))
         })
     }
 }

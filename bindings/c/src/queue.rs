@@ -70,7 +70,7 @@ impl Queue {
             bell,
             closed: CancellationToken::new(),
             dispatched: AtomicBool::new(false),
-            dispatcher: CallbackThread::new(),
+            dispatcher: CallbackThread::default(),
             pauses_until_freed: AtomicBool::new(false),
         })
     }

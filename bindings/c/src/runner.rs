@@ -10,7 +10,9 @@ use quorate::runner::Subject;
 use quorate::schedule::{DEFAULT_GRACE, DEFAULT_TTL, Schedule};
 use quorate_bridge::Optional;
 
-use crate::arguments::{self, Options, initialise, invalid, milliseconds, optional_text, text};
+use crate::arguments::{
+    self, Options, initialise, invalid, milliseconds, number, optional_text, text,
+};
 use crate::call::lossy;
 use crate::cancel::{block_for, optional, quorate_cancel_t};
 use crate::client::{client, quorate_client_t};
@@ -98,12 +100,7 @@ pub unsafe extern "C" fn quorate_work_queue_run(
         entry(error, || {
             let job = job.ok_or_else(|| invalid("the job is NULL"))?;
             let given = arguments::options(options)?;
-            let concurrency = u32::try_from(given.concurrency).map_err(|_| {
-                invalid(format!(
-                    "concurrency is out of range: {}",
-                    given.concurrency
-                ))
-            })?;
+            let concurrency = number(given.concurrency, "concurrency")?;
             let runner = work_queue::queue(queue)?
                 .concurrency(concurrency)
                 .retry_delay(milliseconds(given.retry_delay_ms, "retry_delay_ms")?)

@@ -146,12 +146,8 @@ pub unsafe extern "C" fn quorate_ticket_may_retry(
         // SAFETY: the crate's contract for callers.
         let service = unsafe { borrow(service) }.and_then(|service| service.get());
         service.is_ok_and(|service| {
-            service
-                .picks
-                .lock()
-                .tickets
-                .get(ticket)
-                .is_some_and(quorate::Pick::may_retry)
+            let tickets = &service.picks.lock().tickets;
+            tickets.get(ticket).is_some_and(quorate::Pick::may_retry)
         })
     })
 }

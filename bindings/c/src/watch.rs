@@ -11,7 +11,7 @@ use quorate::watch::WatchOptions;
 use quorate::{Error, ErrorCode};
 use quorate_bridge::lease::RuntimeLease;
 use quorate_bridge::{Inherited, Optional, defect};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::arguments::{self, Options, bytes, initialise, invalid, place, text};
@@ -89,10 +89,17 @@ impl Source {
         events: impl Stream<Item = Result<Event, Error>> + Send + 'static,
         ahead: usize,
     ) -> Result<Self, Error> {
+        Self::spawn(user_data, |origin| pump(queue, origin, events, ahead))
+    }
+
+    /// Runs a task whose events have this source as their origin.
+    fn spawn<F: Future<Output = ()> + Send + 'static>(
+        user_data: *mut c_void,
+        task: impl FnOnce(Arc<Origin>) -> F,
+    ) -> Result<Self, Error> {
         let origin = Origin::new(user_data);
-        let pump = pump(queue, Arc::clone(&origin), events, ahead);
         let runtime = runtime::handle()?;
-        runtime.spawn(pump);
+        runtime.spawn(task(Arc::clone(&origin)));
         Ok(Self {
             origin: Inherited::new(origin),
             _runtime: Inherited::new(runtime),
@@ -105,17 +112,10 @@ impl Source {
         user_data: *mut c_void,
         work: impl Future<Output = Option<Event>> + Send + 'static,
     ) -> Result<Self, Error> {
-        let origin = Origin::new(user_data);
-        let from = Arc::clone(&origin);
-        let runtime = runtime::handle()?;
-        runtime.spawn(async move {
-            if let Some(Some(event)) = from.stopped.run_until_cancelled(work).await {
-                queue.push(event, from, None);
+        Self::spawn(user_data, |origin| async move {
+            if let Some(Some(event)) = origin.stopped.run_until_cancelled(work).await {
+                queue.push(event, origin, None);
             }
-        });
-        Ok(Self {
-            origin: Inherited::new(origin),
-            _runtime: Inherited::new(runtime),
         })
     }
 
@@ -150,17 +150,18 @@ async fn pump(
     let events = AssertUnwindSafe(events).catch_unwind();
     let events = events.map(|event| event.unwrap_or_else(|panic| Err(defect(panic))));
     let mut events = std::pin::pin!(events);
-    let next = async |permit: &mut Option<OwnedSemaphorePermit>| {
-        // The semaphore is never closed.
-        *permit = Arc::clone(&room).acquire_owned().await.ok();
-    };
+
     loop {
-        let mut permit = None;
-        let event = tokio::select! {
+        let next = async {
+            // The semaphore is never closed.
+            let permit = Arc::clone(&room).acquire_owned().await.ok();
+            (permit, events.next().await)
+        };
+        let (permit, event) = tokio::select! {
             biased;
             () = origin.stopped.cancelled() => return,
             () = queue.closed() => return,
-            event = async { next(&mut permit).await; events.next().await } => event,
+            next = next => next,
         };
         let event = match event {
             Some(Ok(event)) => event,

@@ -17,7 +17,7 @@ use crate::arguments::{
 use crate::call::lossy;
 use crate::cancel::quorate_cancel_t;
 use crate::client::{client, quorate_client_t};
-use crate::error::{Progress, entry, output_entry, plain, quorate_code_t, quorate_error_t};
+use crate::error::{entry, output_entry, plain, quorate_code_t, quorate_error_t};
 use crate::handle::{borrow, give, opaque, take};
 use crate::hold_check::{self, quorate_hold_check_t};
 use crate::lock::{self, Kind, quorate_hold_options_t, quorate_lock_t};
@@ -374,8 +374,8 @@ pub unsafe extern "C" fn quorate_claim_release(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            release(claim, delay_ms, last_error, |_| {}, timeout_ms, cancel)
+        release(claim, timeout_ms, cancel, error, |fence| {
+            describe(fence, delay_ms, last_error)
         })
     }
 }
@@ -394,15 +394,8 @@ pub unsafe extern "C" fn quorate_claim_reject(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            release(
-                claim,
-                QUORATE_UNSET.into(),
-                last_error,
-                Fence::set_rejected,
-                timeout_ms,
-                cancel,
-            )
+        release(claim, timeout_ms, cancel, error, |fence| {
+            describe(fence, QUORATE_UNSET.into(), last_error).map(|()| fence.set_rejected())
         })
     }
 }
@@ -420,43 +413,47 @@ pub unsafe extern "C" fn quorate_claim_postpone(
 ) -> quorate_code_t {
     // SAFETY: the crate's contract for callers.
     unsafe {
-        entry(error, || {
-            release(
-                claim,
-                delay_ms,
-                ptr::null(),
-                Fence::set_postponed,
-                timeout_ms,
-                cancel,
-            )
+        release(claim, timeout_ms, cancel, error, |fence| {
+            describe(fence, delay_ms, ptr::null()).map(|()| fence.set_postponed())
         })
     }
 }
 
+/// Sets what a claim's item keeps after its release.
+///
 /// # Safety
-/// As the functions above.
+/// `last_error` as [`lossy`] wants it.
+unsafe fn describe(fence: &Fence, delay_ms: i64, last_error: *const c_char) -> Result<(), Error> {
+    if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
+        fence.set_delay(Duration::from_millis(delay))?;
+    }
+    if !last_error.is_null() {
+        // SAFETY: as the caller promises.
+        fence.set_error(&unsafe { lossy(last_error) });
+    }
+    Ok(())
+}
+
+/// Runs an exported function that releases a claim, once `prepare` has said how.
+///
+/// # Safety
+/// The crate's contract for callers.
 unsafe fn release(
     claim: *mut quorate_lock_t,
-    delay_ms: i64,
-    last_error: *const c_char,
-    mark: fn(&Fence),
     timeout_ms: i64,
     cancel: *mut quorate_cancel_t,
-) -> Result<Progress, Error> {
+    error: *mut *mut quorate_error_t,
+    prepare: impl FnOnce(&Fence) -> Result<(), Error>,
+) -> quorate_code_t {
     // SAFETY: as the caller promises.
     unsafe {
-        let holding = lock::guard(claim, Kind::Claim)?;
-        let release = || {
-            let fence = borrow(claim)?.fence()?;
-            if let Some(delay) = optional_number(delay_ms, "delay_ms")? {
-                fence.set_delay(Duration::from_millis(delay))?;
-            }
-            if !last_error.is_null() {
-                fence.set_error(&lossy(last_error));
-            }
-            mark(fence);
-            holding.give_up(LockGuard::unlock)
-        };
-        begin_and_complete(release, timeout_ms, cancel)
+        entry(error, || {
+            let holding = lock::guard(claim, Kind::Claim)?;
+            let release = || {
+                prepare(borrow(claim)?.fence()?)?;
+                holding.give_up(LockGuard::unlock)
+            };
+            begin_and_complete(release, timeout_ms, cancel)
+        })
     }
 }
