@@ -100,7 +100,7 @@ impl Config {
     pub(crate) fn new(deliveries: &Rc<Deliveries>, config: config::Config) -> Self {
         Self {
             config,
-            snapshots: Arc::new(Mutex::new(Snapshots::default())),
+            snapshots: Arc::default(),
             deliveries: Rc::clone(deliveries),
         }
     }

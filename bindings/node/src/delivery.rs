@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use antidote::Mutex;
-use napi::bindgen_prelude::{JsValue, Object, PromiseRaw, ToNapiValue};
+use napi::bindgen_prelude::{JsValue, Null, Object, PromiseRaw, ToNapiValue};
 use napi::{Env, JsError, check_status, sys};
 use napi_derive::napi;
 use quorate::{Error, ErrorCode};
@@ -45,15 +45,24 @@ pub(crate) trait IntoJs: Send + 'static {
     fn into_js(self, env: &Env) -> Result<sys::napi_value>;
 }
 
-impl IntoJs for () {
+/// A result that napi-rs converts as it is.
+pub(crate) trait Plain: ToNapiValue + Send + 'static {}
+
+impl Plain for () {}
+impl Plain for bool {}
+impl Plain for String {}
+impl Plain for Vec<String> {}
+impl Plain for Vec<Option<String>> {}
+
+impl<T: Plain> IntoJs for T {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         give(env, self)
     }
 }
 
-impl IntoJs for bool {
+impl<T: IntoJs> IntoJs for Option<T> {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self)
+        self.map_or_else(|| give(env, Null), |value| value.into_js(env))
     }
 }
 
@@ -61,6 +70,11 @@ impl IntoJs for u64 {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         give(env, crate::values::number(self))
     }
+}
+
+/// The conversion of a result, for the thread of its environment.
+pub(crate) fn conversion(value: impl IntoJs) -> Convert {
+    Box::new(move |env| value.into_js(env))
 }
 
 /// A value that napi-rs knows how to make.
@@ -173,11 +187,7 @@ impl Deliveries {
         self.next.set(ticket + 1);
         let queue = Arc::clone(&self.queue);
         let task = runtime.spawn(async move {
-            let answer = ending(work).await.map(|value| {
-                let convert: Convert = Box::new(move |env| value.into_js(env));
-                convert
-            });
-            queue.push(None, (ticket, answer));
+            queue.push(None, (ticket, ending(work).await.map(conversion)));
         });
         let waiting = Waiting {
             deferred,

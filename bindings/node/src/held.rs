@@ -1,11 +1,5 @@
 //! What the handles of all that is held have in common.
 
-use quorate::Error;
-use quorate_bridge::Holding;
-
-use crate::arguments::milliseconds;
-use crate::errors::{Result, raise};
-
 /// Declares how a handle tells of its loss and is given up. It has a field with its `Holding`, and
 /// `deliveries`; where it is used `Env`, `PromiseRaw`, `Cancel` and `Pending` are known.
 macro_rules! held {
@@ -28,8 +22,9 @@ macro_rules! held {
                 cancel: Option<&Cancel>,
             ) -> Result<PromiseRaw<'env, bool>> {
                 let pending = Pending::background(background);
-                let lost = crate::held::loss(&self.$($holding).+, timeout_ms)?;
-                self.deliveries.start(env, pending, cancel, lost)
+                let timeout = timeout_ms.map(crate::arguments::milliseconds).transpose()?;
+                let lost = self.$($holding).+.wait_lost(timeout).map_err(raise)?;
+                self.deliveries.start(env, pending, cancel, async { Ok(lost.await) })
             }
 
             /// Gives it up; does nothing the second time.
@@ -46,13 +41,3 @@ macro_rules! held {
     };
 }
 pub(crate) use held;
-
-/// Whether it is lost before the time is up or it is given up.
-pub(crate) fn loss<T: Send + Sync + 'static>(
-    holding: &Holding<T>,
-    timeout_ms: Option<f64>,
-) -> Result<impl Future<Output = std::result::Result<bool, Error>> + Send + use<T>> {
-    let timeout = timeout_ms.map(milliseconds).transpose()?;
-    let lost = holding.wait_lost(timeout).map_err(raise)?;
-    Ok(async move { Ok(lost.await) })
-}

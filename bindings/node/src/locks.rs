@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use futures::TryFutureExt;
 use napi::bindgen_prelude::{BigInt, BufferSlice, PromiseRaw};
 use napi::{Env, sys};
 use napi_derive::napi;
@@ -12,13 +13,13 @@ use quorate_bridge::Holding;
 
 use crate::arguments::{Bytes, Text, milliseconds};
 use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
-use crate::errors::{Result, of_node, raise};
+use crate::errors::{Result, raise};
 use crate::held::held;
 use crate::options::InstanceDescription;
 use crate::registration::Registration;
 use crate::runner::PendingTurn;
 use crate::txn::{Put, Transaction};
-use crate::values::{PutResult, TxnResult};
+use crate::values::{PutResult, TxnResult, buffer};
 
 /// A held lock, permit, leadership, barrier, claim, run, partition or participant of a double barrier.
 #[napi]
@@ -48,12 +49,6 @@ impl IntoJs for LockGuard {
     }
 }
 
-impl IntoJs for Option<LockGuard> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        self.map_or_else(|| give(env, None::<Guard>), |guard| guard.into_js(env))
-    }
-}
-
 #[napi]
 impl Guard {
     /// The recipe's name.
@@ -65,7 +60,7 @@ impl Guard {
     /// The key that stands for this holder.
     #[napi(getter)]
     pub fn key<'env>(&self, env: &'env Env) -> Result<BufferSlice<'env>> {
-        BufferSlice::copy_from(env, &self.guard.key).map_err(of_node)
+        buffer(env, &self.guard.key)
     }
 
     /// The fencing token.
@@ -130,18 +125,15 @@ impl Guard {
         trace: Option<String>,
         number: Option<u16>,
     ) -> Result<PromiseRaw<'env, Option<PendingTurn>>> {
-        let (code, trace) = (
-            number.and_then(ErrorCode::from_number),
-            trace.unwrap_or_default(),
-        );
         let failure = summary.map(|summary| Failure {
-            code,
+            code: number.and_then(ErrorCode::from_number),
             summary,
-            trace,
+            trace: trace.unwrap_or_default(),
         });
         let outcome = failure.map_or(Outcome::Returned, Outcome::Failed);
+        let next = self.guard.complete(outcome).map_err(raise)?;
         self.deliveries
-            .call(env, None, self.guard.complete(outcome))
+            .call(env, None, Ok(next.map_ok(PendingTurn::of)))
     }
 
     /// Names the error of the work. A released item keeps it; a finished run counts as failed.

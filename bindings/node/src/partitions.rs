@@ -126,21 +126,13 @@ impl Partitions {
 }
 
 fn strings(names: Vec<Text>) -> Vec<String> {
-    names.into_iter().map(|name| name.0).collect()
+    names.into_iter().map(String::from).collect()
 }
 
-/// A partition's checkpoint, if it has one.
-pub(crate) struct Checkpoint(pub(crate) Option<Vec<u8>>);
-
-impl Checkpoint {
-    fn buffer(self, env: &Env) -> Result<Option<BufferSlice<'_>>> {
-        self.0.map(|bytes| buffer(env, &bytes)).transpose()
-    }
-}
-
-impl IntoJs for Checkpoint {
+/// A partition's checkpoint.
+impl IntoJs for Vec<u8> {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self.buffer(env)?)
+        give(env, buffer(env, &self)?)
     }
 }
 
@@ -159,7 +151,8 @@ impl Tenure {
     /// The checkpoint as it was received, or last saved.
     #[napi]
     pub fn checkpoint<'env>(&self, env: &'env Env) -> Result<Option<BufferSlice<'env>>> {
-        Checkpoint(self.0.checkpoint()).buffer(env)
+        let checkpoint = self.0.checkpoint();
+        checkpoint.map(|bytes| buffer(env, &bytes)).transpose()
     }
 
     /// Writes the checkpoint if the partition is still owned.

@@ -12,8 +12,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use napi::Env;
 use napi::bindgen_prelude::{Function, FunctionCallContext, PromiseRaw, ToNapiValue};
-use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::exchange::{self, OwnedCall};
 use quorate::{CacheState, Error, Outcome, Pick, PickOptions, RouteFacts, ServiceHandle, Why};
@@ -23,7 +23,7 @@ use rustc_hash::FxHashMap;
 use crate::arguments::{Hash, Text, milliseconds};
 use crate::attempts::Attempts;
 use crate::client::exchange::described;
-use crate::delivery::{Cancel, Deliveries, IntoJs, Pending, give};
+use crate::delivery::{Cancel, Deliveries, Pending};
 use crate::errors::{Result, invalid, of_node, raise};
 use crate::policy::{CallDescription, Routing};
 use crate::values::{self, Instance, ServiceView};
@@ -244,18 +244,12 @@ pub(crate) fn closure<'env, R: ToNapiValue>(
 
 /// The picks of one client: they are reported, and their instances read, here.
 #[napi]
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Picker {
     picks: Rc<RefCell<Picks>>,
 }
 
 impl Picker {
-    pub(crate) fn new() -> Self {
-        Self {
-            picks: Rc::default(),
-        }
-    }
-
     /// Picks with these wishes, and notes it.
     pub(crate) fn pick(
         &self,
@@ -263,19 +257,12 @@ impl Picker {
         exclude: Option<Vec<Text>>,
         pick: impl FnOnce(&PickOptions<'_>) -> std::result::Result<Pick, Error>,
     ) -> Result<f64> {
-        let hash = hash.map(|hash| hash.0);
-        let picked = match &exclude {
-            None => pick(&PickOptions {
-                hash,
-                exclude_ids: &[],
-            }),
-            Some(ids) => pick(&PickOptions {
-                hash,
-                exclude_ids: &ids.iter().map(|id| id.0.as_str()).collect::<Vec<_>>(),
-            }),
+        let ids: Vec<&str> = exclude.iter().flatten().map(|id| id.0.as_str()).collect();
+        let options = PickOptions {
+            hash: hash.map(|hash| hash.0),
+            exclude_ids: &ids,
         };
-        let picked = picked.map_err(raise)?;
-        Ok(self.note(picked))
+        Ok(self.note(pick(&options).map_err(raise)?))
     }
 
     /// The number of a pick.
@@ -396,14 +383,8 @@ impl Picker {
 /// A followed service: picks without looking it up by name.
 #[napi]
 pub struct Service {
-    handle: ServiceHandle,
-    picker: Picker,
-}
-
-impl Service {
-    pub(crate) fn new(handle: ServiceHandle, picker: Picker) -> Self {
-        Self { handle, picker }
-    }
+    pub(crate) handle: ServiceHandle,
+    pub(crate) picker: Picker,
 }
 
 #[napi]
@@ -466,11 +447,5 @@ impl Service {
         let handle = self.handle.clone();
         let search = async move { handle.find_host(None).await };
         Deliveries::of(env)?.start(env, Pending::KeepsAlive, cancel, search)
-    }
-}
-
-impl IntoJs for String {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self)
     }
 }

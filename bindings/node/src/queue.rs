@@ -63,18 +63,6 @@ impl ItemDescription {
     }
 }
 
-impl IntoJs for Vec<Option<String>> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self)
-    }
-}
-
-impl IntoJs for Vec<String> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self)
-    }
-}
-
 /// The options of a queue's `run`.
 #[napi(object, object_to_js = false)]
 pub struct RunSettings {

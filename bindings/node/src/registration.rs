@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::StreamExt;
-use napi::bindgen_prelude::{Null, PromiseRaw};
+use napi::bindgen_prelude::PromiseRaw;
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::{InstanceUpdate, Registered};
@@ -45,23 +45,20 @@ held!(Registration, holding, deregister: Registered::deregister);
 
 impl IntoJs for Registered {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        Some(Listed::new(hold(self))).into_js(env)
+        Listed::new(hold(self)).into_js(env)
     }
 }
 
-impl IntoJs for Option<Listed> {
+impl IntoJs for Listed {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let Some(listed) = self else {
-            return give(env, Null);
-        };
         let deliveries = Deliveries::of(env)?;
-        let registration = listed.ask(|registered| Registration {
+        let registration = self.ask(|registered| Registration {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
             address: registered.address().to_owned(),
             warning: registered.warning().map(str::to_owned),
-            holding: listed.clone(),
+            holding: self.clone(),
             deliveries,
         });
         give(env, registration.map_err(raise)?)
@@ -149,12 +146,8 @@ pub struct Check {
 
 impl IntoJs for quorate::Check {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(
-            env,
-            Check {
-                question: Some(self),
-            },
-        )
+        let question = Some(self);
+        give(env, Check { question })
     }
 }
 

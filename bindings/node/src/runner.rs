@@ -9,7 +9,7 @@ use quorate::Error;
 use quorate::runner::{self, Subject};
 use quorate_bridge::Granted;
 
-use crate::delivery::{Deliveries, IntoJs, give};
+use crate::delivery::{Deliveries, IntoJs, Plain, give};
 use crate::errors::{Result, raise};
 use crate::locks::Guard;
 use crate::partitions::Tenure;
@@ -68,11 +68,13 @@ impl PendingTurn {
     }
 }
 
-impl IntoJs for Option<Granted> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, self.map(|turn| PendingTurn(Some(turn))))
+impl PendingTurn {
+    pub(crate) fn of(turn: Option<impl Into<Granted>>) -> Option<Self> {
+        turn.map(|turn| Self(Some(turn.into())))
     }
 }
+
+impl Plain for PendingTurn {}
 
 /// The turns of one call of `run`.
 #[napi]
@@ -96,7 +98,7 @@ impl Runner {
     #[napi]
     pub fn next<'env>(&self, env: &'env Env) -> Result<PromiseRaw<'env, Option<PendingTurn>>> {
         let runner = Arc::clone(&self.0);
-        let next = async move { Ok(runner.next().await?.map(Granted::from)) };
+        let next = async move { runner.next().await.map(PendingTurn::of) };
         Deliveries::of(env)?.call(env, None, Ok(next))
     }
 }

@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use futures::StreamExt;
+use futures::TryStreamExt;
 use napi::bindgen_prelude::{Null, PromiseRaw, Unknown};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::Error;
 use quorate_bridge::Delivery;
 
-use crate::delivery::{Cancel, Convert, Deliveries, IntoJs, Pending, give};
+use crate::delivery::{Cancel, Convert, Deliveries, IntoJs, Pending, conversion, give};
 use crate::errors::{Result, raise};
 
 /// A stream that ends when it is closed or its client is.
@@ -24,14 +24,8 @@ impl Stream {
         deliveries: &Rc<Deliveries>,
         items: impl futures::Stream<Item = std::result::Result<T, Error>> + Send + 'static,
     ) -> Self {
-        let items = items.map(|item| {
-            item.map(|item| {
-                let convert: Convert = Box::new(move |env| item.into_js(env));
-                convert
-            })
-        });
         Self {
-            items: quorate_bridge::Stream::new(items),
+            items: quorate_bridge::Stream::new(items.map_ok(conversion)),
             deliveries: Rc::clone(deliveries),
         }
     }
@@ -62,10 +56,7 @@ impl Stream {
 
 impl IntoJs for Delivery<Convert> {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        match self.take() {
-            None => give(env, Null),
-            Some(Ok(convert)) => convert(env),
-            Some(Err(error)) => Err(raise(error)),
-        }
+        let item = self.take().transpose().map_err(raise)?;
+        item.map_or_else(|| give(env, Null), |convert| convert(env))
     }
 }

@@ -90,7 +90,8 @@ impl Core {
     pub fn service(&self, #[napi(ts_arg_type = "string")] service: Text) -> Result<Service> {
         let _inside = runtime::handle()?.enter();
         let handle = self.client.service(&service.0).map_err(raise)?;
-        Ok(Service::new(handle, self.picker.clone()))
+        let picker = self.picker.clone();
+        Ok(Service { handle, picker })
     }
 
     /// The picks of this client.

@@ -13,7 +13,7 @@ use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::stream::Stream;
 use crate::txn::{Put, Range, Transaction};
-use crate::values::{Deleted, KeyValue, PutResult, RangeResult, TxnResult};
+use crate::values::{KeyValue, PutResult, RangeResult, TxnResult};
 
 #[napi]
 impl Core {
@@ -78,12 +78,11 @@ impl Core {
         cancel: Option<&Cancel>,
     ) -> Result<PromiseRaw<'env, f64>> {
         self.run(env, cancel, move |client| async move {
-            let gone = if prefix {
+            if prefix {
                 client.delete_prefix(key.0).await
             } else {
                 client.delete(key.0).await
-            };
-            gone.map(Deleted)
+            }
         })
     }
 

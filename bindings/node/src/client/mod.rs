@@ -18,10 +18,9 @@ use napi::Env;
 use napi::bindgen_prelude::PromiseRaw;
 use napi_derive::napi;
 use quorate::{Client, Error};
-use quorate_bridge::ClientId;
-use quorate_bridge::Tickets;
+use quorate_bridge::{ClientId, Tickets};
 
-use crate::delivery::{Cancel, Deliveries, IntoJs, Pending};
+use crate::delivery::{Cancel, Deliveries, IntoJs};
 use crate::errors::{Result, raise};
 use crate::options::CoreOptions;
 use crate::pick::Picker;
@@ -51,9 +50,8 @@ impl Core {
         T: IntoJs,
         F: Future<Output = std::result::Result<T, Error>> + Send + 'static,
     {
-        let work = call(self.client.clone());
         self.deliveries
-            .start(env, Pending::KeepsAlive, cancel, work)
+            .call(env, cancel, Ok(call(self.client.clone())))
     }
 }
 
@@ -64,13 +62,12 @@ impl Core {
     pub fn new(env: &Env, options: CoreOptions) -> Result<Self> {
         let builder = options.builder()?;
         let deliveries = Deliveries::of(env)?;
-        let runtime = runtime::handle()?;
-        let _inside = runtime.enter();
+        let _inside = runtime::handle()?.enter();
         let client = builder.build().map_err(raise)?;
         Ok(Self {
             id: RUNTIMES.keep(deliveries.environment(), client.clone()),
             client,
-            picker: Picker::new(),
+            picker: Picker::default(),
             slots: Rc::default(),
             deliveries,
         })

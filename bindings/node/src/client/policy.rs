@@ -43,15 +43,11 @@ impl Core {
         #[napi(ts_arg_type = "string")] service: Text,
         call: CallDescription,
     ) -> Option<Either<Admission, Refusal>> {
-        Some(
-            match self
-                .client
-                .try_admit(&service.0, &OwnedCall::from(call).call())?
-            {
-                Ok(admission) => Either::A(admission.into()),
-                Err(refusal) => Either::B(refusal.into()),
-            },
-        )
+        let call = OwnedCall::from(call);
+        Some(match self.client.try_admit(&service.0, &call.call())? {
+            Ok(admission) => Either::A(admission.into()),
+            Err(refusal) => Either::B(refusal.into()),
+        })
     }
 
     /// Waits until `tryAdmit` can decide.

@@ -16,7 +16,7 @@ use crate::delivery::Cancel;
 use crate::errors::{Result, raise};
 use crate::limits::{self, Limits};
 use crate::locks::Guard;
-use crate::partitions::{Checkpoint, PartitionSettings, Partitions};
+use crate::partitions::{PartitionSettings, Partitions};
 use crate::queue::{Queue, QueueSettings};
 use crate::schedule::{Fired, Schedule, ScheduleSettings, scheduled_time};
 
@@ -93,7 +93,7 @@ impl Core {
     ) -> Result<PromiseRaw<'env, Option<BufferSlice<'env>>>> {
         let (group, timeout) = (self.client.partitions(group.0), milliseconds(timeout_ms)?);
         self.run(env, None, |_| async move {
-            group.take(&partition.0, timeout).await.map(Checkpoint)
+            group.take(&partition.0, timeout).await
         })
     }
 

@@ -1,6 +1,6 @@
 //! Leaders and leases.
 
-use napi::bindgen_prelude::{BigInt, BufferSlice, Null};
+use napi::bindgen_prelude::{BigInt, BufferSlice};
 use napi::{Env, sys};
 use napi_derive::napi;
 use quorate::election;
@@ -32,15 +32,6 @@ impl IntoJs for election::Leader {
     }
 }
 
-impl IntoJs for Option<election::Leader> {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        match self {
-            Some(leader) => leader.into_js(env),
-            None => give(env, Null),
-        }
-    }
-}
-
 /// What is left of a lease, and the keys on it.
 #[napi(object, object_from_js = false)]
 pub struct LeaseInfo<'env> {
@@ -54,16 +45,13 @@ pub struct LeaseInfo<'env> {
     pub keys: Vec<BufferSlice<'env>>,
 }
 
-impl IntoJs for Option<Remaining> {
+impl IntoJs for Remaining {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        let Some(info) = self else {
-            return give(env, Null);
-        };
-        let keys = info.keys.iter().map(|key| buffer(env, key));
+        let keys = self.keys.iter().map(|key| buffer(env, key));
         let info = LeaseInfo {
-            id: BigInt::from(info.id),
-            granted_ms: milliseconds(info.granted),
-            remaining_ms: milliseconds(info.remaining),
+            id: BigInt::from(self.id),
+            granted_ms: milliseconds(self.granted),
+            remaining_ms: milliseconds(self.remaining),
             keys: keys.collect::<Result<_>>()?,
         };
         give(env, info)

@@ -42,9 +42,9 @@ fn optional<'env>(env: &'env Env, kv: Option<&kv::KeyValue>) -> Result<Option<Ke
     kv.map(|kv| key_value(env, kv)).transpose()
 }
 
-impl IntoJs for Option<kv::KeyValue> {
+impl IntoJs for kv::KeyValue {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, optional(env, self.as_ref())?)
+        give(env, key_value(env, &self)?)
     }
 }
 
@@ -96,15 +96,6 @@ fn range_result<'env>(env: &'env Env, result: &kv::RangeResult) -> Result<RangeR
 impl IntoJs for kv::RangeResult {
     fn into_js(self, env: &Env) -> Result<sys::napi_value> {
         give(env, range_result(env, &self)?)
-    }
-}
-
-/// How many keys a deletion removed.
-pub(crate) struct Deleted(pub(crate) u64);
-
-impl IntoJs for Deleted {
-    fn into_js(self, env: &Env) -> Result<sys::napi_value> {
-        give(env, number(self.0))
     }
 }
 
