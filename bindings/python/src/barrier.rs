@@ -6,8 +6,7 @@ use quorate_bridge::Optional;
 
 use crate::arguments::{self, Seconds, duration};
 use crate::client::Core;
-use crate::locks::Guard;
-use crate::operation::{Operation, object};
+use crate::operation::Operation;
 use crate::per_process::PerProcess;
 
 /// A barrier.
@@ -24,26 +23,21 @@ impl Barrier {
 
     fn hold(&self, ttl: Seconds) -> PyResult<Operation> {
         let ttl = duration(ttl)?;
-        self.0.run(
-            |barrier| async move { barrier.hold(ttl).await },
-            Guard::object,
-        )
+        self.0.run(|barrier| async move { barrier.hold(ttl).await })
     }
 
     fn set(&self) -> PyResult<Operation> {
-        let barrier = self.0.cloned()?;
-        Ok(Operation::unit(async move { barrier.set().await }))
+        self.0.run(|barrier| async move { barrier.set().await })
     }
 
     fn remove(&self) -> PyResult<Operation> {
-        self.0
-            .run(|barrier| async move { barrier.remove().await }, object)
+        self.0.run(|barrier| async move { barrier.remove().await })
     }
 
     fn wait(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        let barrier = self.0.cloned()?;
-        Ok(Operation::unit(async move { barrier.wait(timeout).await }))
+        self.0
+            .run(|barrier| async move { barrier.wait(timeout).await })
     }
 }
 
@@ -71,9 +65,7 @@ impl DoubleBarrier {
     }
 
     fn enter(&self) -> PyResult<Operation> {
-        self.0.run(
-            |barrier| async move { barrier.enter().await },
-            |py, participant| Guard::object(py, participant.into_guard()),
-        )
+        self.0
+            .run(|barrier| async move { Ok(barrier.enter().await?.into_guard()) })
     }
 }

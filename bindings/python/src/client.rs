@@ -2,18 +2,17 @@
 //! The sync and the asyncio classes of the Python package call it; defaults are theirs.
 
 use std::collections::HashMap;
-use std::future::Future;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString};
+use pyo3::types::{IntoPyDict, PyDict, PyString};
 use quorate::election::Election;
 use quorate::exchange::Served;
 use quorate::kv::RangeOptions;
-use quorate::lock::LockRequest;
+use quorate::lock::{LockGuard, LockRequest};
 use quorate::watch::WatchOptions;
 use quorate::{Builder, Client, ConnectionState, Error, ErrorCode, Instance};
 use quorate_bridge::Optional;
@@ -26,11 +25,11 @@ use crate::arguments::{self, Bytes, Hash, LeaseId, Seconds, duration, invalid};
 use crate::call::{self, Labels};
 use crate::errors::{raise, raised};
 use crate::limits::Limits;
-use crate::locks::{Guard, Lease};
-use crate::operation::{Operation, object};
+use crate::locks::Guard;
+use crate::operation::Operation;
 use crate::per_process::PerProcess;
 use crate::pick::{Pick, Service};
-use crate::registration::{Registration, RegistrationRequest};
+use crate::registration::RegistrationRequest;
 use crate::runner::Runner;
 use crate::security::Security;
 use crate::serving::Serving;
@@ -76,7 +75,7 @@ impl Core {
             return Ok(false);
         }
         let (client, service) = (self.client()?.clone(), service.to_owned());
-        let discover = Operation::unit(async move {
+        let discover = Operation::new(async move {
             let _ = client.discover_within(&service, FIRST_VIEW_TIMEOUT).await;
             Ok(())
         });
@@ -89,22 +88,12 @@ impl Core {
         let shared = arguments::boolean("shared", shared)?;
         Ok(request.with_flag(shared, LockRequest::shared))
     }
-
-    /// An operation on the client.
-    fn run<T, F, C>(&self, call: impl FnOnce(Client) -> F, convert: C) -> PyResult<Operation>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Error>> + Send + 'static,
-        C: FnOnce(Python<'_>, T) -> PyResult<Py<PyAny>> + Send + 'static,
-    {
-        Ok(Operation::new(call(self.client()?.clone()), convert))
-    }
 }
 
 fn acquire(request: LockRequest, ttl: Seconds, timeout: Option<Seconds>) -> PyResult<Operation> {
     let request = request.try_with(timeout, duration, LockRequest::timeout)?;
     let acquire = request.ttl(duration(ttl)?).acquire();
-    Ok(Operation::new(acquire, Guard::object))
+    Ok(Operation::new(acquire))
 }
 
 #[pymethods]
@@ -193,8 +182,8 @@ impl Core {
     }
 
     fn connected(&self) -> PyResult<Operation> {
-        let client = self.client()?.clone();
-        Ok(Operation::unit(async move { client.connected().await }))
+        self.client
+            .run(|client| async move { client.connected().await })
     }
 
     fn note_exit_code(&self, code: i32) {
@@ -206,11 +195,11 @@ impl Core {
     fn close(&self) -> PyResult<Operation> {
         self.is_closed.store(true, Ordering::Relaxed);
         let Some(client) = self.client.existing().cloned() else {
-            return Ok(Operation::unit(async { Ok(()) }));
+            return Ok(Operation::new(async { Ok(()) }));
         };
         // A task of its own, so that cancelling the operation does not stop it.
         let closing = runtime::handle()?.spawn(async move { client.close().await });
-        Ok(Operation::unit(async move {
+        Ok(Operation::new(async move {
             let _ = closing.await;
             Ok(())
         }))
@@ -221,14 +210,14 @@ impl Core {
     }
 
     fn metrics<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        values::metrics(py, self.client()?.metrics())
+        let metrics = self.client()?.metrics();
+        let counts = metrics.named().into_iter().chain(metrics.backup.named());
+        counts.into_py_dict(py)
     }
 
     fn server_status(&self) -> PyResult<Operation> {
-        self.run(
-            |client| async move { Ok(client.server_status().await) },
-            values::server_statuses,
-        )
+        self.client
+            .run(|client| async move { Ok(client.server_status().await) })
     }
 
     // Discovery
@@ -244,37 +233,31 @@ impl Core {
         let serving = serving.map(|serving| serving.0.cloned()).transpose()?;
         let leader = leader.map(Guard::fence).transpose()?;
         let registration = request.0.clone();
-        self.run(
-            |client| async move {
-                let registered = match (leader, serving) {
-                    (_, Some(serving)) => return serving.register(client, registration).await,
-                    (Some(leader), _) => leader.register(registration).await?,
-                    _ => client.register(registration).await?,
-                };
-                Ok(Some(hold(registered).into()))
-            },
-            |py, listed| object(py, listed.as_ref().and_then(Registration::new)),
-        )
+        self.client.run(|client| async move {
+            let registered = match (leader, serving) {
+                (_, Some(serving)) => return serving.register(client, registration).await,
+                (Some(leader), _) => leader.register(registration).await?,
+                _ => client.register(registration).await?,
+            };
+            Ok(Some(hold(registered).into()))
+        })
     }
 
     fn discover(&self, service: String, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        self.run(
-            |client| async move {
-                match timeout {
-                    Some(timeout) => client.discover_within(&service, timeout).await,
-                    None => client.discover(&service).await,
-                }
-            },
-            values::service_view,
-        )
+        self.client.run(|client| async move {
+            match timeout {
+                Some(timeout) => client.discover_within(&service, timeout).await,
+                None => client.discover(&service).await,
+            }
+        })
     }
 
     fn watch_service(&self, service: &str) -> PyResult<Stream> {
         let client = self.client()?;
         let _inside = runtime::handle()?.enter();
         let watch = client.watch_service(service).map_err(raise)?;
-        Ok(Stream::new(watch.updates(), values::service_event))
+        Ok(Stream::new(watch.updates()))
     }
 
     fn service(&self, service: String) -> PyResult<Service> {
@@ -308,17 +291,13 @@ impl Core {
     }
 
     fn queues(&self, prefix: String) -> PyResult<Operation> {
-        self.run(
-            |client| async move { client.queues(prefix).await },
-            crate::operation::object,
-        )
+        self.client
+            .run(|client| async move { client.queues(prefix).await })
     }
 
     fn list_services(&self, namespace: Option<String>) -> PyResult<Operation> {
-        self.run(
-            |client| async move { client.list_services(namespace.as_deref()).await },
-            values::service_summaries,
-        )
+        self.client
+            .run(|client| async move { client.list_services(namespace.as_deref()).await })
     }
 
     // Policies
@@ -379,10 +358,8 @@ impl Core {
     }
 
     fn policy_known(&self, service: String) -> PyResult<Operation> {
-        let client = self.client()?.clone();
-        Ok(Operation::unit(async move {
-            client.policy_known(&service).await
-        }))
+        self.client
+            .run(|client| async move { client.policy_known(&service).await })
     }
 
     // Locks, elections, leases
@@ -427,7 +404,7 @@ impl Core {
             .ttl(duration(ttl)?)
             .limits(limits.get())
             .try_acquire();
-        Ok(Operation::new(acquire, Guard::object))
+        Ok(Operation::new(acquire))
     }
 
     fn campaign(
@@ -443,10 +420,9 @@ impl Core {
             election
                 .ttl(duration(ttl)?)
                 .try_with(timeout, duration, Election::timeout)?;
-        Ok(Operation::new(
-            async move { election.campaign(value.0).await },
-            Guard::object,
-        ))
+        Ok(Operation::new(async move {
+            election.campaign(value.0).await.map(LockGuard::from)
+        }))
     }
 
     fn leader_runner(
@@ -462,30 +438,23 @@ impl Core {
 
     fn leader(&self, name: String) -> PyResult<Operation> {
         let election = self.client()?.election(name);
-        Ok(Operation::new(
-            async move { election.leader().await },
-            values::optional_leader,
-        ))
+        Ok(Operation::new(async move { election.leader().await }))
     }
 
     fn observe(&self, name: String) -> PyResult<Stream> {
         let leaders = self.client()?.election(name).observe();
-        Ok(Stream::new(leaders, values::leader))
+        Ok(Stream::new(leaders))
     }
 
     fn lease(&self, ttl: Seconds) -> PyResult<Operation> {
         let ttl = duration(ttl)?;
-        self.run(
-            move |client| async move { client.lease(ttl).await },
-            |py, lease| object(py, Lease::new(lease)),
-        )
+        self.client
+            .run(move |client| async move { client.lease(ttl).await })
     }
 
     fn lease_time_to_live(&self, lease: LeaseId) -> PyResult<Operation> {
-        self.run(
-            move |client| async move { client.lease_time_to_live(lease.0).await },
-            values::optional_lease_info,
-        )
+        self.client
+            .run(move |client| async move { client.lease_time_to_live(lease.0).await })
     }
 
     // Keys
@@ -498,23 +467,18 @@ impl Core {
         previous: bool,
     ) -> PyResult<Operation> {
         let options = txn::put_options(lease, previous);
-        self.run(
-            |client| async move { client.put_with(key.0, value.0, options).await },
-            values::put_result,
-        )
+        self.client
+            .run(|client| async move { client.put_with(key.0, value.0, options).await })
     }
 
     fn get(&self, key: Bytes, revision: i64, serializable: bool) -> PyResult<Operation> {
         let options = RangeOptions::key(key.0)
             .revision(revision)
             .with_flag(serializable, RangeOptions::serializable);
-        self.run(
-            |client| async move {
-                let found = client.range(options).await?;
-                Ok(found.kvs.into_iter().next())
-            },
-            values::optional_key_value,
-        )
+        self.client.run(|client| async move {
+            let found = client.range(options).await?;
+            Ok(found.kvs.into_iter().next())
+        })
     }
 
     /// What `Op.range` describes.
@@ -522,45 +486,34 @@ impl Core {
         let options = op.0.into_range();
         let options =
             options.ok_or_else(|| invalid("expected an operation created by Op.range"))?;
-        self.run(
-            |client| async move { client.range(options).await },
-            values::range_result,
-        )
+        self.client
+            .run(|client| async move { client.range(options).await })
     }
 
     fn delete(&self, key: Bytes, prefix: bool) -> PyResult<Operation> {
-        self.run(
-            move |client| async move {
-                if prefix {
-                    client.delete_prefix(key.0).await
-                } else {
-                    client.delete(key.0).await
-                }
-            },
-            object,
-        )
+        self.client.run(move |client| async move {
+            if prefix {
+                client.delete_prefix(key.0).await
+            } else {
+                client.delete(key.0).await
+            }
+        })
     }
 
     fn txn(&self, when: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op>) -> PyResult<Operation> {
         let txn = txn::txn(when, then, otherwise);
-        self.run(
-            |client| async move { client.txn(txn).await },
-            values::txn_result,
-        )
+        self.client
+            .run(|client| async move { client.txn(txn).await })
     }
 
     fn compact(&self, revision: i64) -> PyResult<Operation> {
-        let client = self.client()?.clone();
-        Ok(Operation::unit(
-            async move { client.compact(revision).await },
-        ))
+        self.client
+            .run(|client| async move { client.compact(revision).await })
     }
 
     fn watches_started(&self) -> PyResult<Operation> {
-        let client = self.client()?.clone();
-        Ok(Operation::unit(
-            async move { client.watches_started().await },
-        ))
+        self.client
+            .run(|client| async move { client.watches_started().await })
     }
 
     fn watch(
@@ -575,7 +528,7 @@ impl Core {
             .with_flag(prefix, WatchOptions::prefix)
             .with_flag(previous, WatchOptions::previous);
         let batches = self.client()?.start_watch(key.0, options).map_err(raise)?;
-        Ok(Stream::new(batches, values::watch_batch))
+        Ok(Stream::new(batches))
     }
 }
 

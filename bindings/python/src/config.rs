@@ -11,7 +11,7 @@ use quorate_bridge::{Inherited, Optional};
 use crate::arguments::{Seconds, boolean, duration};
 use crate::client::Core;
 use crate::errors::raise;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{Operation, Plain, Shared};
 use crate::stream::Stream;
 use crate::values;
 
@@ -66,10 +66,8 @@ impl Config {
     }
 
     fn next_candidate(&self) -> PyResult<Operation> {
-        self.config.run(
-            |config| async move { config.next_candidate().await },
-            |py, snapshot| object(py, Candidate(snapshot)),
-        )
+        self.config
+            .run(|config| async move { config.next_candidate().await.map(Candidate) })
     }
 
     fn accept(&self, decoded: Py<PyAny>) -> PyResult<()> {
@@ -85,11 +83,10 @@ impl Config {
     }
 
     fn saved(&self) -> PyResult<Operation> {
-        let config = self.config.cloned()?;
-        Ok(Operation::unit(async move {
+        self.config.run(|config| async move {
             config.saved().await;
             Ok(())
-        }))
+        })
     }
 
     fn freshness(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
@@ -106,9 +103,7 @@ impl Config {
     /// Yields `True` at first and after each `accept`; the values are in `current`.
     fn changes(&self) -> PyResult<Stream> {
         let changes = self.config.get()?.changes();
-        Ok(Stream::new(changes.map(|_| Ok(true)), |py, changed| {
-            object(py, changed)
-        }))
+        Ok(Stream::new(changes.map(|_| Ok(true))))
     }
 
     fn note_exit_code(&self, code: i32) -> PyResult<()> {
@@ -125,6 +120,8 @@ impl Config {
 /// A snapshot that waits to be accepted or rejected.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Candidate(ConfigSnapshot);
+
+impl Plain for Candidate {}
 
 #[pymethods]
 impl Candidate {

@@ -1,12 +1,12 @@
 //! The maximum hold time and the health checks of one guard.
 
 use antidote::Mutex;
+use futures::StreamExt;
 use pyo3::prelude::*;
 use quorate::lock::HoldLimits;
 use quorate_bridge::Optional;
 
 use crate::arguments::{Seconds, duration};
-use crate::registration::Check;
 use crate::stream::Stream;
 
 /// A maximum hold time, health checks, and a way to stop.
@@ -29,7 +29,8 @@ impl Limits {
 
     /// The health checks to run. They end with this object and its guard.
     fn checks(&self, interval: Seconds) -> PyResult<Stream> {
-        Ok(Check::stream(self.0.lock().checks(duration(interval)?)))
+        let checks = self.0.lock().checks(duration(interval)?);
+        Ok(Stream::new(checks.map(Ok)))
     }
 
     /// Cancels the wait, or signals the loss to the holder.

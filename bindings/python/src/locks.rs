@@ -3,31 +3,30 @@
 use futures::FutureExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use quorate::lock::Fence;
-use quorate::runner::{Failure, Outcome, Work};
+use quorate::lock::{Fence, LockGuard};
+use quorate::runner::{Failure, Outcome};
 use quorate::{ErrorCode, lease};
 use quorate_bridge::Holding;
 
 use crate::arguments::{Bytes, LeaseId, Seconds, duration};
 use crate::errors::raise;
 
-use crate::operation::{Operation, object};
-use crate::runner::PendingTurn;
+use crate::operation::{IntoPython, Object, Operation, object};
 use crate::txn::{self, Compare, Op};
-use crate::values;
 
 /// A held lock, permit, leadership, claim, barrier, run, partition or participation in a double barrier.
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Guard(pub(crate) quorate_bridge::Guard);
 
 impl Guard {
-    /// The conversion of an operation's guard.
-    pub(crate) fn object(py: Python<'_>, guard: impl Into<Work>) -> PyResult<Py<PyAny>> {
-        object(py, Self(quorate_bridge::Guard::new(guard)))
-    }
-
     pub(crate) fn fence(&self) -> PyResult<Fence> {
         self.0.fence().cloned().map_err(raise)
+    }
+}
+
+impl IntoPython for LockGuard {
+    fn into_python(self, py: Python<'_>) -> Object {
+        object(py, Guard(quorate_bridge::Guard::new(self)))
     }
 }
 
@@ -67,13 +66,13 @@ impl Guard {
     }
 
     fn unlock(&self) -> PyResult<Operation> {
-        self.0.unlock().map(Operation::unit).map_err(raise)
+        self.0.unlock().map(Operation::new).map_err(raise)
     }
 
     /// Acknowledges a claim, records a run, or leaves a double barrier.
     fn finish(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let finished = self.0.holding.finish(timeout.map(duration).transpose()?);
-        finished.map(Operation::unit).map_err(raise)
+        finished.map(Operation::new).map_err(raise)
     }
 
     /// Ends a job, and gives the next turn of its lane. `failure` has the number of an error code or 0, a summary and a trace.
@@ -90,7 +89,7 @@ impl Guard {
             "not_started" => Outcome::NotStarted(failure),
             _ => Outcome::Failed(failure),
         });
-        Ok(Operation::new(next.map_err(raise)?, PendingTurn::object))
+        next.map(Operation::new).map_err(raise)
     }
 
     fn set_collectable(&self) -> PyResult<()> {
@@ -137,20 +136,18 @@ impl Guard {
     ) -> PyResult<Operation> {
         let (fence, options) = (self.fence()?, txn::put_options(lease, previous));
         let put = async move { fence.put_with(key.0, value.0, options).await };
-        Ok(Operation::new(put, values::put_result))
+        Ok(Operation::new(put))
     }
 
     fn txn(&self, when: Vec<Compare>, then: Vec<Op>, otherwise: Vec<Op>) -> PyResult<Operation> {
         let (fence, txn) = (self.fence()?, txn::txn(when, then, otherwise));
         let txn = async move { fence.txn(txn).await };
-        Ok(Operation::new(txn, values::txn_result))
+        Ok(Operation::new(txn))
     }
 
     fn proclaim(&self, value: Bytes) -> PyResult<Operation> {
         let fence = self.fence()?;
-        Ok(Operation::unit(
-            async move { fence.proclaim(value.0).await },
-        ))
+        Ok(Operation::new(async move { fence.proclaim(value.0).await }))
     }
 }
 
@@ -165,14 +162,15 @@ pub(crate) struct Lease {
     holding: Holding<lease::Lease>,
 }
 
-impl Lease {
-    pub(crate) fn new(lease: lease::Lease) -> Self {
-        let lost = lease.lost();
-        Self {
-            id: lease.id(),
-            ttl: lease.ttl().as_secs_f64(),
-            holding: Holding::new(lease, lost),
-        }
+impl IntoPython for lease::Lease {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let lost = self.lost();
+        let lease = Lease {
+            id: self.id(),
+            ttl: self.ttl().as_secs_f64(),
+            holding: Holding::new(self, lost),
+        };
+        object(py, lease)
     }
 }
 
@@ -193,7 +191,7 @@ impl Lease {
 
     fn revoke(&self) -> PyResult<Operation> {
         let revoked = self.holding.give_up(lease::Lease::revoke);
-        revoked.map(Operation::unit).map_err(raise)
+        revoked.map(Operation::new).map_err(raise)
     }
 }
 
@@ -203,5 +201,5 @@ pub(crate) fn wait_lost<T: Send + Sync + 'static>(
     timeout: Option<Seconds>,
 ) -> PyResult<Operation> {
     let lost = holding.wait_lost(timeout.map(duration).transpose()?);
-    Ok(Operation::new(lost.map_err(raise)?.map(Ok), object))
+    Ok(Operation::new(lost.map_err(raise)?.map(Ok)))
 }

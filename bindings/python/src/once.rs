@@ -7,7 +7,6 @@ use quorate_bridge::Optional;
 use crate::arguments::{Seconds, Time, duration};
 use crate::client::Core;
 use crate::limits::Limits;
-use crate::locks::Guard;
 use crate::operation::Operation;
 use crate::per_process::PerProcess;
 
@@ -35,9 +34,9 @@ impl Once {
 
     fn acquire(&self, limits: &Limits) -> PyResult<Operation> {
         let limits = limits.get();
-        self.0.run(
-            |once| async move { once.limits(limits).acquire().await },
-            |py, run| run.map_or(Ok(py.None()), |run| Guard::object(py, run.into_guard())),
-        )
+        self.0.run(|once| async move {
+            let run = once.limits(limits).acquire().await?;
+            Ok(run.map(once::Run::into_guard))
+        })
     }
 }

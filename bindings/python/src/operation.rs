@@ -17,6 +17,8 @@ use crate::completions::Completions;
 use crate::errors::raise;
 use crate::runtime;
 
+pub(crate) type Object = PyResult<Py<PyAny>>;
+
 /// Makes a Python object of a result; runs with the interpreter held, and is dropped without it.
 pub(crate) type Convert = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
 /// What an operation ends with.
@@ -53,17 +55,10 @@ struct State {
 
 impl Operation {
     /// An operation that runs `future` and makes a Python object of what it gives.
-    pub(crate) fn new<T, F, C>(future: F, convert: C) -> Self
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, Error>> + Send + 'static,
-        C: FnOnce(Python<'_>, T) -> PyResult<Py<PyAny>> + Send + 'static,
-    {
-        let work = async move {
-            let value = future.await?;
-            let convert: Convert = Box::new(move |py| convert(py, value));
-            Ok(convert)
-        };
+    pub(crate) fn new(
+        future: impl Future<Output = Result<impl IntoPython, Error>> + Send + 'static,
+    ) -> Self {
+        let work = async move { future.await.map(conversion) };
         Self {
             state: Inherited::new(State {
                 work: Mutex::new(Some(Box::pin(work))),
@@ -71,14 +66,6 @@ impl Operation {
                 slot: Arc::default(),
             }),
         }
-    }
-
-    /// An operation without a result.
-    pub(crate) fn unit<F>(future: F) -> Self
-    where
-        F: Future<Output = Result<(), Error>> + Send + 'static,
-    {
-        Self::new(future, |py, ()| Ok(py.None()))
     }
 
     fn state(&self) -> PyResult<&State> {
@@ -174,6 +161,43 @@ impl Operation {
     }
 }
 
+/// What an operation or a stream gives, as a Python object.
+pub(crate) trait IntoPython: Send + 'static {
+    fn into_python(self, py: Python<'_>) -> Object;
+}
+
+/// A result that pyo3 converts as it is.
+pub(crate) trait Plain: for<'py> IntoPyObject<'py> + Send + 'static {}
+
+impl Plain for bool {}
+impl Plain for u64 {}
+impl Plain for String {}
+impl Plain for Vec<String> {}
+impl Plain for Vec<Option<String>> {}
+
+impl<T: Plain> IntoPython for T {
+    fn into_python(self, py: Python<'_>) -> Object {
+        object(py, self)
+    }
+}
+
+impl IntoPython for () {
+    fn into_python(self, py: Python<'_>) -> Object {
+        Ok(py.None())
+    }
+}
+
+impl<T: IntoPython> IntoPython for Option<T> {
+    fn into_python(self, py: Python<'_>) -> Object {
+        self.map_or_else(|| Ok(py.None()), |value| value.into_python(py))
+    }
+}
+
+/// The conversion of a result, for a thread that holds the interpreter.
+pub(crate) fn conversion(value: impl IntoPython) -> Convert {
+    Box::new(move |py| value.into_python(py))
+}
+
 /// The conversion of a result that pyo3 can convert itself, such as a number or a handle.
 pub(crate) fn object<T>(py: Python<'_>, value: T) -> PyResult<Py<PyAny>>
 where
@@ -199,12 +223,10 @@ impl<H: Clone> Shared<H> {
     }
 
     /// An operation on the handle.
-    pub(crate) fn run<T, F, C>(&self, call: impl FnOnce(H) -> F, convert: C) -> PyResult<Operation>
+    pub(crate) fn run<T: IntoPython, F>(&self, call: impl FnOnce(H) -> F) -> PyResult<Operation>
     where
-        T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
-        C: FnOnce(Python<'_>, T) -> PyResult<Py<PyAny>> + Send + 'static,
     {
-        Ok(Operation::new(call(self.cloned()?), convert))
+        Ok(Operation::new(call(self.cloned()?)))
     }
 }

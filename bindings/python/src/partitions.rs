@@ -9,7 +9,7 @@ use crate::arguments::{self, Bytes, Hash, Seconds, duration};
 use crate::client::Core;
 use crate::errors::raise;
 use crate::limits::Limits;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{IntoPython, Object, Operation, Shared, object};
 use crate::per_process::PerProcess;
 use crate::registration::RegistrationRequest;
 use crate::runner::Runner;
@@ -61,13 +61,11 @@ impl Partitions {
     }
 
     fn add(&self, names: Vec<String>) -> PyResult<Operation> {
-        let group = self.0.cloned()?;
-        Ok(Operation::unit(async move { group.add(names).await }))
+        self.0.run(|group| async move { group.add(names).await })
     }
 
     fn remove(&self, names: Vec<String>) -> PyResult<Operation> {
-        let group = self.0.cloned()?;
-        Ok(Operation::unit(async move { group.remove(names).await }))
+        self.0.run(|group| async move { group.remove(names).await })
     }
 
     /// Reads the key as `pick` reads its `hash`.
@@ -100,12 +98,12 @@ impl Tenure {
 #[pymethods]
 impl Tenure {
     fn checkpoint(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        optional_bytes(py, self.tenure.get()?.checkpoint())
+        self.tenure.get()?.checkpoint().into_python(py)
     }
 
     fn save(&self, value: Bytes) -> PyResult<Operation> {
-        let tenure = self.tenure.cloned()?;
-        Ok(Operation::unit(async move { tenure.save(value.0).await }))
+        self.tenure
+            .run(|tenure| async move { tenure.save(value.0).await })
     }
 
     fn is_stopping(&self) -> PyResult<bool> {
@@ -114,13 +112,15 @@ impl Tenure {
 
     fn wait_stopping(&self, timeout: Option<Seconds>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        self.tenure
-            .run(|tenure| tenure.wait_stopping(timeout), object)
+        self.tenure.run(|tenure| tenure.wait_stopping(timeout))
     }
 }
 
-fn optional_bytes(py: Python<'_>, value: Option<Vec<u8>>) -> PyResult<Py<PyAny>> {
-    object(py, value.map(|value| PyBytes::new(py, &value).unbind()))
+/// A partition's checkpoint.
+impl IntoPython for Vec<u8> {
+    fn into_python(self, py: Python<'_>) -> Object {
+        object(py, PyBytes::new(py, &self).unbind())
+    }
 }
 
 /// For the sandbox: pauses a partition. The result is its checkpoint.
@@ -133,7 +133,7 @@ pub(crate) fn take_partition(
 ) -> PyResult<Operation> {
     let (group, timeout) = (core.client()?.partitions(group), duration(timeout)?);
     let take = async move { Box::pin(group.take(&partition, timeout)).await };
-    Ok(Operation::new(take, optional_bytes))
+    Ok(Operation::new(take))
 }
 
 /// For the sandbox: resumes a partition.
@@ -148,5 +148,5 @@ pub(crate) fn give_partition(
     let (group, timeout) = (core.client()?.partitions(group), duration(timeout)?);
     let checkpoint = checkpoint.map(|checkpoint| checkpoint.0);
     let give = async move { Box::pin(group.give(&partition, checkpoint, timeout)).await };
-    Ok(Operation::unit(give))
+    Ok(Operation::new(give))
 }

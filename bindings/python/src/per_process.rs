@@ -9,7 +9,7 @@ use quorate_bridge::Inherited;
 use quorate_bridge::fork::{MAX_DEPTH, depth, forked};
 
 use crate::errors::raise;
-use crate::operation::Operation;
+use crate::operation::{IntoPython, Operation};
 
 /// A client, or a handle that holds nothing on the servers.
 pub(crate) struct PerProcess<T> {
@@ -66,12 +66,10 @@ impl<H: Clone> PerProcess<H> {
     }
 
     /// An operation on the handle.
-    pub(crate) fn run<T, F, C>(&self, call: impl FnOnce(H) -> F, convert: C) -> PyResult<Operation>
+    pub(crate) fn run<T: IntoPython, F>(&self, call: impl FnOnce(H) -> F) -> PyResult<Operation>
     where
-        T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
-        C: FnOnce(Python<'_>, T) -> PyResult<Py<PyAny>> + Send + 'static,
     {
-        Ok(Operation::new(call(self.cloned()?), convert))
+        Ok(Operation::new(call(self.cloned()?)))
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyConnectionError, PyException, PyTimeoutError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
@@ -19,7 +18,7 @@ use crate::attempts::Verdict;
 use crate::call::{self, Labels};
 use crate::client::Core;
 use crate::errors::raise;
-use crate::operation::Operation;
+use crate::operation::{IntoPython, Operation};
 use crate::per_process::PerProcess;
 use crate::{runtime, values};
 
@@ -86,7 +85,7 @@ impl Service {
     #[getter]
     fn view(&self, py: Python<'_>) -> PyResult<Option<Py<PyAny>>> {
         let view = self.handle.get()?.view();
-        view.map(|view| values::service_view(py, view)).transpose()
+        view.map(|view| view.into_python(py)).transpose()
     }
 
     /// Chooses an instance for one call, from memory.
@@ -130,11 +129,8 @@ impl Service {
     #[pyo3(name = "_find_host")]
     fn find_host(&self, timeout: Option<f64>) -> PyResult<Operation> {
         let timeout = timeout.map(duration).transpose()?;
-        let handle = self.handle.get()?.clone();
-        Ok(Operation::new(
-            async move { handle.find_host(timeout).await },
-            |py, name: String| name.into_py_any(py),
-        ))
+        self.handle
+            .run(|handle| async move { handle.find_host(timeout).await })
     }
 }
 

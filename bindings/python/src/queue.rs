@@ -7,10 +7,9 @@ use quorate_bridge::{Granted, Optional};
 use crate::arguments::{Bytes, Seconds, boolean, count, duration};
 use crate::client::Core;
 use crate::limits::Limits;
-use crate::operation::{Operation, object};
+use crate::operation::Operation;
 use crate::per_process::PerProcess;
-use crate::runner::{PendingTurn, Runner};
-use crate::values;
+use crate::runner::Runner;
 
 /// A value, with its priority, name, idempotency key, delay and `traceparent`.
 type NewItem<'py> = (
@@ -73,25 +72,23 @@ impl Queue {
 
     fn put(&self, item: NewItem<'_>) -> PyResult<Operation> {
         let (value, options) = new_item(item)?;
-        self.0.run(
-            |queue| async move { queue.put_with(value, options).await },
-            object,
-        )
+        self.0
+            .run(|queue| async move { queue.put_with(value, options).await })
     }
 
     fn put_all(&self, items: Vec<NewItem<'_>>) -> PyResult<Operation> {
         let items = items.into_iter().map(new_item).collect::<PyResult<_>>()?;
         self.0
-            .run(|queue| async move { queue.put_all(items).await }, object)
+            .run(|queue| async move { queue.put_all(items).await })
     }
 
     fn claim(&self, timeout: Option<Seconds>, limits: &Limits) -> PyResult<Operation> {
         let limits = limits.get();
         let timeout = timeout.map(duration).transpose()?;
-        self.0.run(
-            |queue| async move { Ok(queue.limits(limits).claim(timeout).await?.undelivered()) },
-            |py, claim| PendingTurn::object(py, Some(Granted::new(claim))),
-        )
+        self.0.run(|queue| async move {
+            let claim = queue.limits(limits).claim(timeout).await?;
+            Ok(Granted::new(claim.undelivered()))
+        })
     }
 
     fn runner(
@@ -113,59 +110,45 @@ impl Queue {
     }
 
     fn release(&self) -> PyResult<Operation> {
-        let queue = self.0.cloned()?;
-        Ok(Operation::unit(async move { queue.release().await }))
+        self.0.run(|queue| async move { queue.release().await })
     }
 
     fn status(&self) -> PyResult<Operation> {
-        self.0.run(
-            |queue| async move { queue.status().await },
-            values::queue_status,
-        )
+        self.0.run(|queue| async move { queue.status().await })
     }
 
     fn items(&self, state: String, limit: &Bound<'_, PyAny>) -> PyResult<Operation> {
         let limit = count("limit", limit)?;
-        self.0.run(
-            |queue| async move { queue.items(state.parse()?, limit).await },
-            values::queue_items,
-        )
+        self.0
+            .run(|queue| async move { queue.items(state.parse()?, limit).await })
     }
 
     fn retry(&self, id: String) -> PyResult<Operation> {
-        self.0
-            .run(|queue| async move { queue.retry(&id).await }, object)
+        self.0.run(|queue| async move { queue.retry(&id).await })
     }
 
     fn remove(&self, id: String) -> PyResult<Operation> {
-        self.0
-            .run(|queue| async move { queue.remove(&id).await }, object)
+        self.0.run(|queue| async move { queue.remove(&id).await })
     }
 
     fn pause(&self) -> PyResult<Operation> {
-        let queue = self.0.cloned()?;
-        Ok(Operation::unit(async move { queue.pause().await }))
+        self.0.run(|queue| async move { queue.pause().await })
     }
 
     fn resume(&self) -> PyResult<Operation> {
-        let queue = self.0.cloned()?;
-        Ok(Operation::unit(async move { queue.resume().await }))
+        self.0.run(|queue| async move { queue.resume().await })
     }
 
     fn requeue_dead_letters(&self) -> PyResult<Operation> {
-        self.0.run(
-            |queue| async move { queue.requeue_dead_letters().await },
-            object,
-        )
+        self.0
+            .run(|queue| async move { queue.requeue_dead_letters().await })
     }
 
     fn purge(&self) -> PyResult<Operation> {
-        self.0
-            .run(|queue| async move { queue.purge().await }, object)
+        self.0.run(|queue| async move { queue.purge().await })
     }
 
     fn reset(&self) -> PyResult<Operation> {
-        let queue = self.0.cloned()?;
-        Ok(Operation::unit(async move { queue.reset().await }))
+        self.0.run(|queue| async move { queue.reset().await })
     }
 }

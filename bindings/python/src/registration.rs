@@ -11,7 +11,7 @@ use quorate_bridge::{Inherited, Optional};
 use crate::arguments::{self, Seconds, duration};
 use crate::errors::raise;
 use crate::locks::wait_lost;
-use crate::operation::Operation;
+use crate::operation::{IntoPython, Object, Operation, object};
 use crate::stream::Stream;
 
 /// An address without the padding or the URL's parts that `register` also accepts.
@@ -69,18 +69,18 @@ pub(crate) struct Registration {
     holding: Listed,
 }
 
-impl Registration {
-    /// `None` if it is already deregistered.
-    pub(crate) fn new(listed: &Listed) -> Option<Self> {
-        let handle = listed.ask(|registered| Self {
+/// `None` if it is already deregistered.
+impl IntoPython for Listed {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let handle = self.ask(|registered| Registration {
             id: registered.id().to_owned(),
             namespace: registered.service().namespace().to_owned(),
             service: registered.service().name().to_owned(),
             address: registered.address().to_owned(),
             warning: registered.warning().map(str::to_owned),
-            holding: listed.clone(),
+            holding: self.clone(),
         });
-        handle.ok()?
+        object(py, handle.ok().flatten())
     }
 }
 
@@ -121,18 +121,18 @@ impl Registration {
         };
         let gone = format!("instance \"{}\" was already deregistered", self.id);
         let updated = self.holding.update(update, gone);
-        updated.map(Operation::unit).map_err(raise)
+        updated.map(Operation::new).map_err(raise)
     }
 
     /// The questions whether it is healthy.
     fn checks(&self, interval: Seconds) -> PyResult<Stream> {
-        let checks = self.holding.checks(duration(interval)?);
-        checks.map(Check::stream).map_err(raise)
+        let checks = self.holding.checks(duration(interval)?).map_err(raise)?;
+        Ok(Stream::new(checks.map(Ok)))
     }
 
     fn deregister(&self) -> PyResult<Operation> {
         let deregistered = self.holding.give_up(Registered::deregister);
-        deregistered.map(Operation::unit).map_err(raise)
+        deregistered.map(Operation::new).map_err(raise)
     }
 }
 
@@ -140,13 +140,9 @@ impl Registration {
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct Check(Inherited<antidote::Mutex<Option<quorate::Check>>>);
 
-impl Check {
-    pub(crate) fn stream(
-        checks: impl futures::Stream<Item = quorate::Check> + Send + 'static,
-    ) -> Stream {
-        Stream::new(checks.map(Ok), |py, check| {
-            Ok(Py::new(py, Self(Inherited::new(antidote::Mutex::new(Some(check)))))?.into_any())
-        })
+impl IntoPython for quorate::Check {
+    fn into_python(self, py: Python<'_>) -> Object {
+        object(py, Check(Inherited::new(antidote::Mutex::new(Some(self)))))
     }
 }
 

@@ -12,7 +12,7 @@ use quorate_bridge::{Granted, Inherited};
 
 use crate::errors::raise;
 use crate::locks::Guard;
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{IntoPython, Object, Operation, Shared, object};
 use crate::partitions::Tenure;
 use crate::values;
 
@@ -38,10 +38,8 @@ impl Runner {
     }
 
     fn next(&self) -> PyResult<Operation> {
-        self.0.run(
-            |runner| async move { runner.next().await },
-            PendingTurn::object,
-        )
+        self.0
+            .run(|runner| async move { Ok(runner.next().await?.map(Granted::from)) })
     }
 }
 
@@ -49,12 +47,9 @@ impl Runner {
 #[pyclass(frozen, module = "quorate._quorate")]
 pub(crate) struct PendingTurn(Inherited<Mutex<Option<Granted>>>);
 
-impl PendingTurn {
-    pub(crate) fn object(py: Python<'_>, turn: Option<impl Into<Granted>>) -> PyResult<Py<PyAny>> {
-        object(
-            py,
-            turn.map(|turn| Self(Inherited::new(Mutex::new(Some(turn.into()))))),
-        )
+impl IntoPython for Granted {
+    fn into_python(self, py: Python<'_>) -> Object {
+        object(py, PendingTurn(Inherited::new(Mutex::new(Some(self)))))
     }
 }
 

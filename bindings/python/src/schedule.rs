@@ -8,7 +8,7 @@ use crate::arguments::{Seconds, Time, boolean, duration};
 use crate::client::Core;
 use crate::errors::raise;
 use crate::limits::Limits;
-use crate::operation::{Operation, object};
+use crate::operation::{IntoPython, Object, Operation, object};
 use crate::per_process::PerProcess;
 use crate::runner::Runner;
 
@@ -75,8 +75,12 @@ pub(crate) fn fire_schedule(
     let (client, timeout) = (core.client()?.clone(), Some(duration(timeout)?));
     let time = time.map(|time| time.0);
     let fire = async move { Box::pin(client.fire_schedule(&name, time, timeout)).await };
-    Ok(Operation::new(fire, |py, run| {
-        let scheduled = run.scheduled_ms as f64 / 1e3;
-        object(py, (scheduled, run.state.name(), run.record.error))
-    }))
+    Ok(Operation::new(fire))
+}
+
+impl IntoPython for schedule::JobRun {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let scheduled = self.scheduled_ms as f64 / 1e3;
+        object(py, (scheduled, self.state.name(), self.record.error))
+    }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use quorate_bridge::serving::{self, Port, Traffic};
 
-use crate::operation::{Operation, Shared, object};
+use crate::operation::{Operation, Shared};
 
 /// A web server's registration and drain state. `Core.register` registers the server.
 #[pyclass(frozen, module = "quorate._quorate")]
@@ -27,19 +27,16 @@ impl Serving {
     }
 
     fn leave(&self, is_replaced: Option<bool>) -> PyResult<Operation> {
-        let serving = self.0.cloned()?;
-        Ok(Operation::unit(async move {
+        self.0.run(|serving| async move {
             serving.leave(port(is_replaced)).await;
             Ok(())
-        }))
+        })
     }
 
     fn drain(&self, is_replaced: Option<bool>, idle: f64, is_busy: bool) -> PyResult<Operation> {
         let idle = Duration::try_from_secs_f64(idle.max(0.0)).unwrap_or(Duration::MAX);
         let (port, traffic) = (port(is_replaced), Traffic { idle, is_busy });
-        self.0.run(
-            |serving| async move { Ok(serving.drain(port, traffic).await) },
-            object,
-        )
+        self.0
+            .run(|serving| async move { Ok(serving.drain(port, traffic).await) })
     }
 }

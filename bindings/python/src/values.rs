@@ -11,20 +11,22 @@ use quorate::lease::LeaseInfo;
 use quorate::queue::{Item, QueueStatus};
 use quorate::watch::{EventKind, WatchBatch};
 use quorate::{
-    Freshness, Instance, ListView, Metrics, Outcome, Removed, RetryOn, ServerStatus, ServicePolicy,
+    Freshness, Instance, ListView, Outcome, Removed, RetryOn, ServerStatus, ServicePolicy,
     ServiceSummary, ServiceUpdate, ServiceView,
 };
 use quorate_bridge::views::{Views, is_lazy};
 
 use crate::errors::raise;
-
-type Object = PyResult<Py<PyAny>>;
+use crate::operation::{IntoPython, Object};
 
 /// The classes, looked up once.
+#[derive(FromPyObject)]
+#[pyo3(rename_all = "PascalCase")]
 struct Classes {
     instance: Py<PyAny>,
     freshness: Py<PyAny>,
     service_view: Py<PyAny>,
+    #[pyo3(attribute("lazy_view"))]
     lazy_view: Py<PyAny>,
     removed: Py<PyAny>,
     service_event: Py<PyAny>,
@@ -48,34 +50,7 @@ struct Classes {
 
 fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
     static CLASSES: PyOnceLock<Classes> = PyOnceLock::new();
-    CLASSES.get_or_try_init(py, || {
-        let values = py.import("quorate._values")?;
-        let class = |name: &str| values.getattr(name).map(Bound::unbind);
-        Ok(Classes {
-            instance: class("Instance")?,
-            freshness: class("Freshness")?,
-            service_view: class("ServiceView")?,
-            lazy_view: class("lazy_view")?,
-            removed: class("Removed")?,
-            service_event: class("ServiceEvent")?,
-            service_summary: class("ServiceSummary")?,
-            key_value: class("KeyValue")?,
-            put_result: class("PutResult")?,
-            range_result: class("RangeResult")?,
-            txn_result: class("TxnResult")?,
-            key_event: class("KeyEvent")?,
-            watch_batch: class("WatchBatch")?,
-            leader: class("Leader")?,
-            lease_info: class("LeaseInfo")?,
-            server_status: class("ServerStatus")?,
-            policy: class("Policy")?,
-            outcome: class("Outcome")?,
-            queue_item: class("QueueItem")?,
-            queue_status: class("QueueStatus")?,
-            config_freshness: class("ConfigFreshness")?,
-            config_rejection: class("ConfigRejection")?,
-        })
-    })
+    CLASSES.get_or_try_init(py, || py.import("quorate._values")?.extract())
 }
 
 fn tuple(py: Python<'_>, objects: impl IntoIterator<Item = Object>) -> Object {
@@ -84,24 +59,18 @@ fn tuple(py: Python<'_>, objects: impl IntoIterator<Item = Object>) -> Object {
 }
 
 pub(crate) fn instance(py: Python<'_>, instance: &Instance) -> Object {
-    let metadata = PyDict::new(py);
-    for (key, value) in &instance.metadata {
-        metadata.set_item(key, value)?;
-    }
-    classes(py)?.instance.call1(
-        py,
-        (
-            instance.address.as_str(),
-            instance.id.as_str(),
-            instance.weight,
-            instance.zone.as_str(),
-            instance.version.as_str(),
-            metadata,
-            instance.status.name(),
-            instance.ttl.as_duration().as_secs_f64(),
-            instance.revision,
-        ),
-    )
+    let fields = (
+        instance.address.as_str(),
+        instance.id.as_str(),
+        instance.weight,
+        instance.zone.as_str(),
+        instance.version.as_str(),
+        &instance.metadata,
+        instance.status.name(),
+        instance.ttl.as_duration().as_secs_f64(),
+        instance.revision,
+    );
+    classes(py)?.instance.call1(py, fields)
 }
 
 pub(crate) fn policy(py: Python<'_>, policy: &ServicePolicy) -> Object {
@@ -162,26 +131,26 @@ fn all_instances(py: Python<'_>, view: &ListView) -> Object {
 }
 
 fn freshness(py: Python<'_>, freshness: Freshness) -> Object {
-    classes(py)?.freshness.call1(
-        py,
-        (
-            freshness.state.name(),
-            freshness.epoch,
-            freshness.revision,
-            freshness.age.as_secs_f64(),
-            freshness.complete,
-        ),
-    )
+    let fields = (
+        freshness.state.name(),
+        freshness.epoch,
+        freshness.revision,
+        freshness.age.as_secs_f64(),
+        freshness.complete,
+    );
+    classes(py)?.freshness.call1(py, fields)
 }
 
-pub(crate) fn service_view(py: Python<'_>, view: ServiceView) -> Object {
-    let view = view.into();
-    view_of(
-        py,
-        &classes(py)?.service_view,
-        &view,
-        &all_instances(py, &view)?,
-    )
+impl IntoPython for ServiceView {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let view = self.into();
+        view_of(
+            py,
+            &classes(py)?.service_view,
+            &view,
+            &all_instances(py, &view)?,
+        )
+    }
 }
 
 fn view_of(py: Python<'_>, make: &Py<PyAny>, view: &ListView, all: &Py<PyAny>) -> Object {
@@ -190,25 +159,27 @@ fn view_of(py: Python<'_>, make: &Py<PyAny>, view: &ListView, all: &Py<PyAny>) -
 }
 
 /// An event, and the view after it.
-pub(crate) fn service_event(py: Python<'_>, update: ServiceUpdate) -> Object {
-    let classes = classes(py)?;
-    let (make, all) = if is_lazy(&update) {
-        let view = update.view.clone();
-        let read = PyCFunction::new_closure(py, None, None, move |arguments, _| {
-            all_instances(arguments.py(), &view)
-        })?;
-        (&classes.lazy_view, read.into_any().unbind())
-    } else {
-        (&classes.service_view, all_instances(py, &update.view)?)
-    };
-    let view = view_of(py, make, &update.view, &all)?;
-    let added = match update.kind.is_whole() {
-        true => all,
-        false => instances(py, &update.added)?,
-    };
-    let updated = instances(py, &update.updated)?;
-    let removed = tuple(py, update.removed.iter().map(|gone| removed(py, gone)))?;
-    (classes.service_event).call1(py, (update.kind.name(), view, added, updated, removed))
+impl IntoPython for ServiceUpdate {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let classes = classes(py)?;
+        let (make, all) = if is_lazy(&self) {
+            let view = self.view.clone();
+            let read = PyCFunction::new_closure(py, None, None, move |arguments, _| {
+                all_instances(arguments.py(), &view)
+            })?;
+            (&classes.lazy_view, read.into_any().unbind())
+        } else {
+            (&classes.service_view, all_instances(py, &self.view)?)
+        };
+        let view = view_of(py, make, &self.view, &all)?;
+        let added = match self.kind.is_whole() {
+            true => all,
+            false => instances(py, &self.added)?,
+        };
+        let updated = instances(py, &self.updated)?;
+        let removed = tuple(py, self.removed.iter().map(|gone| removed(py, gone)))?;
+        (classes.service_event).call1(py, (self.kind.name(), view, added, updated, removed))
+    }
 }
 
 fn removed(py: Python<'_>, removed: &Removed) -> Object {
@@ -217,118 +188,113 @@ fn removed(py: Python<'_>, removed: &Removed) -> Object {
     classes(py)?.removed.call1(py, (gone, reason))
 }
 
-pub(crate) fn service_summaries(py: Python<'_>, all: Vec<ServiceSummary>) -> Object {
-    let class = &classes(py)?.service_summary;
-    tuple(
-        py,
-        all.into_iter().map(|summary| {
-            class.call1(
-                py,
-                (
-                    summary.service.namespace(),
-                    summary.service.name(),
-                    summary.instances,
-                    summary.up,
-                    summary.subscribers,
-                    summary.out_of_service,
-                ),
-            )
-        }),
-    )
+impl IntoPython for Vec<ServiceSummary> {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let class = &classes(py)?.service_summary;
+        let all = self.into_iter().map(|summary| {
+            let fields = (
+                summary.service.namespace(),
+                summary.service.name(),
+                summary.instances,
+                summary.up,
+                summary.subscribers,
+                summary.out_of_service,
+            );
+            class.call1(py, fields)
+        });
+        tuple(py, all)
+    }
 }
 
 fn key_value(py: Python<'_>, kv: &KeyValue) -> Object {
-    classes(py)?.key_value.call1(
-        py,
-        (
-            PyBytes::new(py, &kv.key),
-            PyBytes::new(py, &kv.value),
-            kv.create_revision,
-            kv.mod_revision,
-            kv.version,
-            kv.lease,
-        ),
-    )
+    let fields = (
+        PyBytes::new(py, &kv.key),
+        PyBytes::new(py, &kv.value),
+        kv.create_revision,
+        kv.mod_revision,
+        kv.version,
+        kv.lease,
+    );
+    classes(py)?.key_value.call1(py, fields)
 }
 
-pub(crate) fn optional_key_value(py: Python<'_>, kv: Option<KeyValue>) -> Object {
-    kv.map_or_else(|| Ok(py.None()), |kv| key_value(py, &kv))
+impl IntoPython for KeyValue {
+    fn into_python(self, py: Python<'_>) -> Object {
+        key_value(py, &self)
+    }
 }
 
-pub(crate) fn put_result(py: Python<'_>, result: PutResult) -> Object {
-    let previous = optional_key_value(py, result.previous)?;
-    classes(py)?
-        .put_result
-        .call1(py, (result.revision, previous))
+impl IntoPython for PutResult {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let previous = self.previous.into_python(py)?;
+        classes(py)?.put_result.call1(py, (self.revision, previous))
+    }
 }
 
-pub(crate) fn range_result(py: Python<'_>, result: RangeResult) -> Object {
-    let kvs = tuple(py, result.kvs.iter().map(|kv| key_value(py, kv)))?;
-    classes(py)?
-        .range_result
-        .call1(py, (kvs, result.count, result.more, result.revision))
+impl IntoPython for RangeResult {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let kvs = tuple(py, self.kvs.iter().map(|kv| key_value(py, kv)))?;
+        classes(py)?
+            .range_result
+            .call1(py, (kvs, self.count, self.more, self.revision))
+    }
 }
 
-pub(crate) fn txn_result(py: Python<'_>, result: TxnResult) -> Object {
-    let results = tuple(
-        py,
-        result.responses.into_iter().map(|response| match response {
-            OpResult::Put(put) => put_result(py, put),
-            OpResult::Range(range) => range_result(py, range),
-            OpResult::Deleted(count) => Ok(count.into_pyobject(py)?.into_any().unbind()),
-            OpResult::Txn(txn) => txn_result(py, txn),
+impl IntoPython for TxnResult {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let results = self.responses.into_iter().map(|response| match response {
+            OpResult::Put(put) => put.into_python(py),
+            OpResult::Range(range) => range.into_python(py),
+            OpResult::Deleted(count) => count.into_python(py),
+            OpResult::Txn(txn) => txn.into_python(py),
             // Of an operation this binding has no name for, so nobody asked for it.
             _ => Ok(py.None()),
-        }),
-    )?;
-    classes(py)?
-        .txn_result
-        .call1(py, (result.succeeded, result.revision, results))
+        });
+        let results = tuple(py, results)?;
+        classes(py)?
+            .txn_result
+            .call1(py, (self.succeeded, self.revision, results))
+    }
 }
 
-pub(crate) fn watch_batch(py: Python<'_>, batch: WatchBatch) -> Object {
-    let class = &classes(py)?.key_event;
-    let events = batch.events.into_iter().map(|event| {
-        let kind = match event.kind {
-            EventKind::Put => "put",
-            EventKind::Delete => "delete",
-        };
-        let previous = optional_key_value(py, event.previous)?;
-        class.call1(py, (kind, key_value(py, &event.kv)?, previous))
-    });
-    let events = tuple(py, events)?;
-    classes(py)?.watch_batch.call1(py, (batch.revision, events))
+impl IntoPython for WatchBatch {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let class = &classes(py)?.key_event;
+        let events = self.events.into_iter().map(|event| {
+            let kind = match event.kind {
+                EventKind::Put => "put",
+                EventKind::Delete => "delete",
+            };
+            let previous = event.previous.into_python(py)?;
+            class.call1(py, (kind, key_value(py, &event.kv)?, previous))
+        });
+        let events = tuple(py, events)?;
+        classes(py)?.watch_batch.call1(py, (self.revision, events))
+    }
 }
 
-pub(crate) fn leader(py: Python<'_>, leader: Leader) -> Object {
-    classes(py)?.leader.call1(
-        py,
-        (
-            PyBytes::new(py, &leader.value),
-            PyBytes::new(py, &leader.key),
-            leader.token,
-        ),
-    )
+impl IntoPython for Leader {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let fields = (
+            PyBytes::new(py, &self.value),
+            PyBytes::new(py, &self.key),
+            self.token,
+        );
+        classes(py)?.leader.call1(py, fields)
+    }
 }
 
-pub(crate) fn optional_leader(py: Python<'_>, found: Option<Leader>) -> Object {
-    found.map_or_else(|| Ok(py.None()), |found| leader(py, found))
-}
-
-pub(crate) fn optional_lease_info(py: Python<'_>, info: Option<LeaseInfo>) -> Object {
-    let Some(info) = info else {
-        return Ok(py.None());
-    };
-    let keys = PyTuple::new(py, info.keys.iter().map(|key| PyBytes::new(py, key)))?;
-    classes(py)?.lease_info.call1(
-        py,
-        (
-            info.id,
-            info.granted.as_secs_f64(),
-            info.remaining.as_secs_f64(),
+impl IntoPython for LeaseInfo {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let keys = PyTuple::new(py, self.keys.iter().map(|key| PyBytes::new(py, key)))?;
+        let fields = (
+            self.id,
+            self.granted.as_secs_f64(),
+            self.remaining.as_secs_f64(),
             keys,
-        ),
-    )
+        );
+        classes(py)?.lease_info.call1(py, fields)
+    }
 }
 
 pub(crate) fn queue_item(py: Python<'_>, item: &Item) -> Object {
@@ -348,21 +314,25 @@ pub(crate) fn queue_item(py: Python<'_>, item: &Item) -> Object {
     classes(py)?.queue_item.call1(py, fields)
 }
 
-pub(crate) fn queue_items(py: Python<'_>, items: Vec<Item>) -> Object {
-    tuple(py, items.iter().map(|item| queue_item(py, item)))
+impl IntoPython for Vec<Item> {
+    fn into_python(self, py: Python<'_>) -> Object {
+        tuple(py, self.iter().map(|item| queue_item(py, item)))
+    }
 }
 
-pub(crate) fn queue_status(py: Python<'_>, status: QueueStatus) -> Object {
-    let fields = (
-        status.ready,
-        status.claimed,
-        status.dead,
-        status.waiting,
-        status.open,
-        status.delayed,
-        status.paused,
-    );
-    classes(py)?.queue_status.call1(py, fields)
+impl IntoPython for QueueStatus {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let fields = (
+            self.ready,
+            self.claimed,
+            self.dead,
+            self.waiting,
+            self.open,
+            self.delayed,
+            self.paused,
+        );
+        classes(py)?.queue_status.call1(py, fields)
+    }
 }
 
 pub(crate) fn config_freshness(py: Python<'_>, freshness: ConfigFreshness) -> Object {
@@ -376,18 +346,16 @@ pub(crate) fn config_rejection(py: Python<'_>, rejection: Rejection) -> Object {
     classes(py)?.config_rejection.call1(py, fields)
 }
 
-pub(crate) fn server_statuses(py: Python<'_>, all: Vec<ServerStatus>) -> Object {
-    let class = &classes(py)?.server_status;
-    tuple(
-        py,
-        all.into_iter().map(|status| {
+impl IntoPython for Vec<ServerStatus> {
+    fn into_python(self, py: Python<'_>) -> Object {
+        let class = &classes(py)?.server_status;
+        let all = self.into_iter().map(|status| {
             let named = PyDict::new(py);
             named.set_item("backup", status.backup)?;
             named.set_item("active", status.active)?;
             match status.result {
-                Ok(info) => class.call(
-                    py,
-                    (
+                Ok(info) => {
+                    let fields = (
                         status.address,
                         info.version,
                         info.member_id,
@@ -397,22 +365,15 @@ pub(crate) fn server_statuses(py: Python<'_>, all: Vec<ServerStatus>) -> Object 
                         info.revision,
                         info.db_size,
                         PyTuple::new(py, info.errors)?,
-                    ),
-                    Some(&named),
-                ),
+                    );
+                    class.call(py, fields, Some(&named))
+                }
                 Err(error) => {
                     named.set_item("error", error.to_string())?;
                     class.call(py, (status.address,), Some(&named))
                 }
             }
-        }),
-    )
-}
-
-pub(crate) fn metrics(py: Python<'_>, metrics: Metrics) -> PyResult<Bound<'_, PyDict>> {
-    let counts = PyDict::new(py);
-    for (name, count) in metrics.named().into_iter().chain(metrics.backup.named()) {
-        counts.set_item(name, count)?;
+        });
+        tuple(py, all)
     }
-    Ok(counts)
 }
