@@ -102,12 +102,56 @@ inline Error taken(quorate_error_t *error, quorate_code_t code, std::int64_t ret
                optional_duration(retry_after_ms), refused);
 }
 
-/* Calls with a place for the error, and throws it. */
-template <typename F>
-void call(F &&function) {
+/* Calls `function` with a place for the error after its arguments, and throws that error. */
+template <typename F, typename... A>
+void call(F &&function, A &&...arguments) {
   quorate_error_t *error = nullptr;
-  quorate_code_t code = function(&error);
+  quorate_code_t code = function(arguments..., &error);
   if (code != QUORATE_OK) throw taken(error, code);
+}
+
+/* As call(), but returns false for the error `expected`. */
+template <typename F, typename... A>
+bool call_unless(quorate_code_t expected, F function, A &&...arguments) {
+  quorate_error_t *error = nullptr;
+  quorate_code_t code = function(arguments..., &error);
+  if (code != QUORATE_OK && code != expected) throw taken(error, code);
+  quorate_error_free(&error);
+  return code == QUORATE_OK;
+}
+
+/* Calls a function whose last result is a number or a flag. */
+template <typename T, typename F, typename... A>
+T ask(F function, A &&...arguments) {
+  T result{};
+  detail::call(function, arguments..., &result);
+  return result;
+}
+
+/* Only declared: it names the type that a function frees. */
+template <typename T>
+T *freed_by(void (*)(T **));
+
+/* Calls a function whose last result is freed with `Free`. */
+template <auto Free, typename F, typename... A>
+auto fetch(F function, A &&...arguments) {
+  Owned<std::remove_pointer_t<decltype(freed_by(Free))>, Free> result;
+  detail::call(function, arguments..., Into(result));
+  return result;
+}
+
+/* The friend of the classes that own a handle. */
+struct Access {
+  template <typename Owner>
+  static auto &handle(Owner &owner) { return owner.handle_; }
+};
+
+/* Calls a function whose last result is the handle of an `Owner`. */
+template <typename Owner, typename F, typename... A>
+Owner make(F function, A &&...arguments) {
+  Owner owner;
+  detail::call(function, arguments..., Into(Access::handle(owner)));
+  return owner;
 }
 
 /* Calls a worker loop with a pointer to `job`. If the loop fails for its abandoned jobs, they still use that. */
@@ -133,13 +177,18 @@ inline const char *optional_text(const std::optional<std::string> &value) {
   return value ? text(*value) : nullptr;
 }
 
+inline std::vector<const char *> texts(const std::vector<std::string> &all) {
+  std::vector<const char *> texts;
+  for (const auto &one : all) texts.push_back(text(one));
+  return texts;
+}
+
 inline std::string bytes(const char *data, std::size_t size) { return std::string(data, size); }
 
-/* Calls with a place for a text and one for the error. */
-template <typename F>
-std::optional<std::string> text_of(F &&function) {
-  Owned<quorate_text_t, quorate_text_free> made;
-  call([&](auto error) { return function(Into(made), error); });
+/* Calls a function whose last result is a text. */
+template <typename F, typename... A>
+std::optional<std::string> text_of(F function, A &&...arguments) {
+  auto made = detail::fetch<quorate_text_free>(function, arguments...);
   return made ? std::make_optional(bytes(made->text, made->size)) : std::nullopt;
 }
 
@@ -149,9 +198,7 @@ std::optional<std::string> text_of(F &&function) {
 class Cancel {
  public:
   Cancel() {
-    detail::call([&](auto error) {
-      return quorate_cancel_open(detail::Into(handle_), error);
-    });
+    detail::call(quorate_cancel_open, detail::Into(handle_));
   }
   void fire() noexcept { quorate_cancel_fire(handle_.get()); }
   void reset() noexcept { quorate_cancel_reset(handle_.get()); }
@@ -273,11 +320,7 @@ class Watch {
   quorate_watch_t *get() const noexcept { return handle_.get(); }
 
  private:
-  friend class Client;
-  friend class Registration;
-  friend class Lock;
-  friend class Lease;
-  friend class Config;
+  friend struct detail::Access;
   detail::Owned<quorate_watch_t, quorate_watch_free> handle_;
 };
 
@@ -298,7 +341,7 @@ class Queue {
   using Callback = std::function<void(const quorate_event_t &)>;
 
   Queue() {
-    detail::call([&](auto error) { return quorate_queue_open(detail::Into(handle_), error); });
+    detail::call(quorate_queue_open, detail::Into(handle_));
   }
   Queue(Queue &&) = default;
   /* Assigning would end the old queue after its callback. */
@@ -312,33 +355,26 @@ class Queue {
   /* The next event; none when the time is up. */
   std::optional<Event> next(Wait wait = {}) {
     Event event;
-    quorate_error_t *error = nullptr;
-    quorate_code_t code = quorate_queue_next(handle_.get(), wait.limit_ms, wait.cancel,
-                                             detail::Into(event.event_), &error);
-    if (code == QUORATE_TIMEOUT) {
-      quorate_error_free(&error);
-      return std::nullopt;
-    }
-    if (code != QUORATE_OK) throw detail::taken(error, code);
+    bool has_event = detail::call_unless(QUORATE_TIMEOUT, quorate_queue_next, handle_.get(),
+                                         wait.limit_ms, wait.cancel, detail::Into(event.event_));
+    if (!has_event) return std::nullopt;
     return event;
   }
 
   /* Calls back for each event, on a thread of the queue's own; an exception ends the program. */
   void dispatch(Callback callback) {
     auto kept = std::make_unique<Callback>(std::move(callback));
-    detail::call([&](auto error) {
-      return quorate_queue_dispatch(handle_.get(), &Queue::run, kept.get(), error);
-    });
+    detail::call(quorate_queue_dispatch, handle_.get(), &Queue::run, kept.get());
     callback_ = std::move(kept);
   }
 
   /* Puts what the client has to say into this queue. */
   void log(quorate_log_level_t level) {
-    detail::call([&](auto error) { return quorate_log(handle_.get(), level, error); });
+    detail::call(quorate_log, handle_.get(), level);
   }
 
   void close() {
-    detail::call([&](auto error) { return quorate_queue_close(handle_.get(), error); });
+    detail::call(quorate_queue_close, handle_.get());
   }
   quorate_queue_t *get() const noexcept { return handle_.get(); }
 
@@ -374,38 +410,24 @@ class [[nodiscard]] Registration {
     update.metadata = labels.data();
     update.metadata_count = labels.size();
     update.set_metadata = change.metadata.has_value();
-    detail::call([&](auto error) {
-      return quorate_registration_update(handle_.get(), &update, wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_registration_update, handle_.get(), &update, wait.limit_ms, wait.cancel);
   }
   void deregister(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_registration_deregister(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_registration_deregister, handle_.get(), wait.limit_ms, wait.cancel);
   }
   Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_registration_notify(handle_.get(), queue.get(), user_data,
-                                         detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_registration_notify, handle_.get(), queue.get(), user_data);
   }
   /* Asks through the queue whether it is healthy; answer with report(). */
   Watch check(milliseconds interval, const Queue &queue, void *user_data = nullptr) {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_registration_check(handle_.get(), interval.count(), queue.get(), user_data,
-                                        detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_registration_check, handle_.get(), interval.count(),
+                               queue.get(), user_data);
   }
   void report(bool healthy) { quorate_registration_report(handle_.get(), healthy); }
 
  private:
-  friend class Client;
-  friend class Leadership;
   friend class Serving;
+  friend struct detail::Access;
   detail::Owned<quorate_registration_t, quorate_registration_free> handle_;
 };
 
@@ -414,11 +436,8 @@ class [[nodiscard]] Serving {
  public:
   /* Waits for the registration; none once the server has begun to leave. */
   std::optional<Registration> registered(Wait wait = {}) const {
-    Registration registration;
-    detail::call([&](auto error) {
-      return quorate_serving_registered(handle_.get(), wait.limit_ms, wait.cancel,
-                                        detail::Into(registration.handle_), error);
-    });
+    auto registration = detail::make<Registration>(quorate_serving_registered, handle_.get(),
+                                                   wait.limit_ms, wait.cancel);
     if (!registration.handle_) return std::nullopt;
     return registration;
   }
@@ -426,15 +445,12 @@ class [[nodiscard]] Serving {
   bool note_call() const noexcept { return quorate_serving_note_call(handle_.get()); }
   /* Deregisters, and waits until calls have stopped. False when the time is up: call it again. */
   bool drain(Wait wait = {}) {
-    quorate_error_t *error = nullptr;
-    quorate_code_t code = quorate_serving_drain(handle_.get(), wait.limit_ms, wait.cancel, &error);
-    if (code != QUORATE_OK && code != QUORATE_TIMEOUT) throw detail::taken(error, code);
-    quorate_error_free(&error);
-    return code == QUORATE_OK;
+    return detail::call_unless(QUORATE_TIMEOUT, quorate_serving_drain, handle_.get(), wait.limit_ms,
+                               wait.cancel);
   }
 
  private:
-  friend class Client;
+  friend struct detail::Access;
   detail::Owned<quorate_serving_t, quorate_serving_free> handle_;
 };
 
@@ -455,24 +471,18 @@ struct Call {
 
 /* The lane that a `baggage` header names. */
 inline std::optional<std::string> lane_of(const std::string &baggage) {
-  return detail::text_of([&](quorate_text_t **lane, auto error) {
-    return quorate_baggage_lane(detail::text(baggage), lane, error);
-  });
+  return detail::text_of(quorate_baggage_lane, detail::text(baggage));
 }
 
 /* A `baggage` header with this lane, or without one. If it is empty, send no header. */
 inline std::string with_lane(const std::string &baggage, const std::optional<std::string> &lane) {
-  return *detail::text_of([&](quorate_text_t **header, auto error) {
-    return quorate_baggage_with_lane(detail::text(baggage), detail::optional_text(lane), header,
-                                     error);
-  });
+  return *detail::text_of(quorate_baggage_with_lane, detail::text(baggage),
+                          detail::optional_text(lane));
 }
 
 /* The service that a verified client certificate identifies. */
 inline std::optional<std::string> certificate_caller(std::string_view der) {
-  return detail::text_of([&](quorate_text_t **caller, auto error) {
-    return quorate_certificate_caller(der.data(), der.size(), caller, error);
-  });
+  return detail::text_of(quorate_certificate_caller, der.data(), der.size());
 }
 
 /* The policy of a service, with its namespace's defaults. */
@@ -540,29 +550,22 @@ class Pick {
                                      idempotent);
   }
   Instance instance() const {
-    detail::Owned<quorate_instance_t, quorate_instance_free> instance;
-    detail::call([&](auto error) {
-      return quorate_pick_instance(handle_.get(), detail::Into(instance), error);
-    });
-    return Instance(*instance);
+    return Instance(*detail::fetch<quorate_instance_free>(quorate_pick_instance, handle_.get()));
   }
   /* Only the first report counts; without a latency, the time since the pick. */
   void report(quorate_outcome_t outcome,
               std::optional<std::chrono::microseconds> latency = std::nullopt,
               std::optional<milliseconds> retry_after = std::nullopt) {
-    detail::call([&](auto error) {
-      return quorate_pick_report(handle_.get(), outcome, latency ? latency->count() : -1,
-                                 retry_after ? retry_after->count() : -1, error);
-    });
+    detail::call(quorate_pick_report, handle_.get(), outcome, latency ? latency->count() : -1,
+                 retry_after ? retry_after->count() : -1);
   }
   /* The response has the header `quorate-refused`: see quorate_pick_report_refused(). */
   void report_refused() {
-    detail::call([&](auto error) { return quorate_pick_report_refused(handle_.get(), error); });
+    detail::call(quorate_pick_report_refused, handle_.get());
   }
 
  private:
-  friend class Client;
-  friend class Service;
+  friend struct detail::Access;
   detail::Owned<quorate_pick_t, quorate_pick_free> handle_;
 };
 
@@ -586,19 +589,22 @@ inline quorate_call_t call_of(const Call &given, Labels &labels) {
   return call;
 }
 
-template <typename F>
-void pick_with(const PickOptions &given, F &&pick) {
+/* Calls `function` with `leading`, the options and the call. */
+template <typename F, typename... A>
+Pick pick(F function, const PickOptions &given, const Call *attributes, A... leading) {
+  Labels labels;
+  quorate_call_t call{};
+  if (attributes) call = call_of(*attributes, labels);
   quorate_pick_options_t options;
   quorate_pick_options_init(&options, sizeof options);
-  std::vector<const char *> exclude;
-  for (const auto &id : given.exclude) exclude.push_back(text(id));
+  auto exclude = texts(given.exclude);
   options.exclude = exclude.data();
   options.exclude_count = exclude.size();
   if (given.sticky) {
     options.sticky = given.sticky->data();
     options.sticky_size = given.sticky->size();
   }
-  call([&](auto error) { return pick(&options, error); });
+  return detail::make<Pick>(function, leading..., &options, attributes ? &call : nullptr);
 }
 
 }  // namespace detail
@@ -607,34 +613,20 @@ void pick_with(const PickOptions &given, F &&pick) {
 class Service {
  public:
   Pick pick(const PickOptions &options = {}) const {
-    Pick pick;
-    detail::pick_with(options, [&](auto options, auto error) {
-      return quorate_service_pick(handle_.get(), options, detail::Into(pick.handle_), error);
-    });
-    return pick;
+    return detail::pick(quorate_service_pick_call, options, nullptr, handle_.get());
   }
   Pick pick(const PickOptions &options, const Call &call) const {
-    Pick pick;
-    detail::Labels labels;
-    quorate_call_t given = detail::call_of(call, labels);
-    detail::pick_with(options, [&](auto options, auto error) {
-      return quorate_service_pick_call(handle_.get(), options, &given, detail::Into(pick.handle_),
-                                       error);
-    });
-    return pick;
+    return detail::pick(quorate_service_pick_call, options, &call, handle_.get());
   }
   bool may_retry() const noexcept { return quorate_service_may_retry(handle_.get()); }
   /* From memory; none while nothing is known. */
   std::optional<View> view() const {
-    detail::Owned<quorate_view_t, quorate_view_free> view;
-    detail::call([&](auto error) {
-      return quorate_service_view(handle_.get(), detail::Into(view), error);
-    });
+    auto view = detail::fetch<quorate_view_free>(quorate_service_view, handle_.get());
     return view ? std::make_optional<View>(*view) : std::nullopt;
   }
 
  private:
-  friend class Client;
+  friend struct detail::Access;
   detail::Owned<quorate_service_t, quorate_service_free> handle_;
 };
 
@@ -766,63 +758,47 @@ inline TxnResult::TxnResult(const quorate_txn_result_t &from)
 class Txn {
  public:
   Txn() {
-    detail::call([&](auto error) { return quorate_txn_open(detail::Into(handle_), error); });
+    detail::call(quorate_txn_open, detail::Into(handle_));
   }
   Txn &when_exists(std::string_view key) { return when_exists(key, false); }
   Txn &when_missing(std::string_view key) { return when_exists(key, true); }
   Txn &when_value(std::string_view key, quorate_comparison_t comparison, std::string_view value,
                   bool prefix = false) {
-    return add([&](auto error) {
-      return quorate_txn_when_value(handle_.get(), key.data(), key.size(), prefix, comparison,
-                                    value.data(), value.size(), error);
-    });
+    return add(quorate_txn_when_value, key.data(), key.size(), prefix, comparison, value.data(),
+               value.size());
   }
   Txn &when_number(std::string_view key, quorate_target_t target, quorate_comparison_t comparison,
                    std::int64_t number, bool prefix = false) {
-    return add([&](auto error) {
-      return quorate_txn_when_number(handle_.get(), key.data(), key.size(), prefix, target,
-                                     comparison, number, error);
-    });
+    return add(quorate_txn_when_number, key.data(), key.size(), prefix, target, comparison, number);
   }
   Txn &put(quorate_branch_t branch, std::string_view key, std::string_view value,
            const PutOptions &options = {}) {
     auto given = detail::options_of(options);
-    return add([&](auto error) {
-      return quorate_txn_put(handle_.get(), branch, key.data(), key.size(), value.data(),
-                             value.size(), &given, error);
-    });
+    return add(quorate_txn_put, branch, key.data(), key.size(), value.data(), value.size(), &given);
   }
   Txn &get(quorate_branch_t branch, std::string_view key) {
-    return add([&](auto error) {
-      return quorate_txn_get(handle_.get(), branch, key.data(), key.size(), error);
-    });
+    return add(quorate_txn_get, branch, key.data(), key.size());
   }
   Txn &range(quorate_branch_t branch, const RangeOptions &options) {
     auto given = detail::options_of(options);
-    return add([&](auto error) { return quorate_txn_range(handle_.get(), branch, &given, error); });
+    return add(quorate_txn_range, branch, &given);
   }
   Txn &erase(quorate_branch_t branch, std::string_view key, bool prefix = false) {
-    return add([&](auto error) {
-      return quorate_txn_delete(handle_.get(), branch, key.data(), key.size(), prefix, error);
-    });
+    return add(quorate_txn_delete, branch, key.data(), key.size(), prefix);
   }
   Txn &nested(quorate_branch_t branch, const Txn &other) {
-    return add([&](auto error) {
-      return quorate_txn_nested(handle_.get(), branch, other.handle_.get(), error);
-    });
+    return add(quorate_txn_nested, branch, other.handle_.get());
   }
 
  private:
   friend class Client;
   friend class Lock;
   Txn &when_exists(std::string_view key, bool missing) {
-    return add([&](auto error) {
-      return quorate_txn_when_exists(handle_.get(), key.data(), key.size(), missing, error);
-    });
+    return add(quorate_txn_when_exists, key.data(), key.size(), missing);
   }
-  template <typename F>
-  Txn &add(F &&function) {
-    detail::call(std::forward<F>(function));
+  template <typename F, typename... A>
+  Txn &add(F function, A... arguments) {
+    detail::call(function, handle_.get(), arguments...);
     return *this;
   }
   detail::Owned<quorate_txn_t, quorate_txn_free> handle_;
@@ -837,35 +813,26 @@ template <typename F, typename H>
 PutResult put(F function, const H &handle, std::string_view key, std::string_view value,
               const PutOptions &options, Wait wait) {
   auto given = options_of(options);
-  Owned<quorate_put_result_t, quorate_put_result_free> result;
-  call([&](auto error) {
-    return function(handle.get(), key.data(), key.size(), value.data(), value.size(), &given,
-                    wait.limit_ms, wait.cancel, Into(result), error);
-  });
-  return PutResult(*result);
+  return PutResult(*detail::fetch<quorate_put_result_free>(function, handle.get(), key.data(),
+                                                           key.size(), value.data(), value.size(),
+                                                           &given, wait.limit_ms, wait.cancel));
 }
 
 /* The same for a transaction. */
 template <typename F, typename H>
 TxnResult commit(F function, const H &handle, const quorate_txn_t *txn, Wait wait) {
-  Owned<quorate_txn_result_t, quorate_txn_result_free> result;
-  call([&](auto error) {
-    return function(handle.get(), txn, wait.limit_ms, wait.cancel, Into(result), error);
-  });
-  return TxnResult(*result);
+  return TxnResult(*detail::fetch<quorate_txn_result_free>(function, handle.get(), txn,
+                                                           wait.limit_ms, wait.cancel));
 }
 
 /* The same for a registration. */
-template <typename F, typename H, typename O>
-void register_instance(F function, H *handle, const std::string &service,
-                       const std::string &address, const InstanceOptions &given, Wait wait,
-                       O &registration) {
+template <typename F, typename H>
+Registration register_instance(F function, H *handle, const std::string &service,
+                               const std::string &address, const InstanceOptions &given, Wait wait) {
   auto metadata = labels(given.metadata);
   auto options = options_of(given, metadata);
-  call([&](auto error) {
-    return function(handle, text(service), text(address), &options, wait.limit_ms,
-                    wait.cancel, Into(registration), error);
-  });
+  return detail::make<Registration>(function, handle, text(service), text(address), &options,
+                                    wait.limit_ms, wait.cancel);
 }
 
 }  // namespace detail
@@ -875,10 +842,8 @@ void register_instance(F function, H *handle, const std::string &service,
 class HoldCheck {
  public:
   HoldCheck(milliseconds interval, std::function<bool()> is_healthy) {
-    detail::call([&](auto error) {
-      return quorate_hold_check_open(interval.count(), queue_.get(), nullptr, detail::Into(handle_),
-                                     error);
-    });
+    detail::call(quorate_hold_check_open, interval.count(), queue_.get(), nullptr,
+                 detail::Into(handle_));
     queue_.dispatch([check = get(), call = std::move(is_healthy)](const quorate_event_t &) {
       try {
         quorate_hold_check_report(check, call());
@@ -921,19 +886,10 @@ class [[nodiscard]] Lock {
   bool is_lost() const noexcept { return quorate_lock_is_lost(handle_.get()); }
   /* True once it is lost; false when the time is up or it was unlocked. */
   bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_lock_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
+    return detail::ask<bool>(quorate_lock_wait_lost, handle_.get(), wait.limit_ms, wait.cancel);
   }
   Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_lock_notify(handle_.get(), queue.get(), user_data,
-                                 detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_lock_notify, handle_.get(), queue.get(), user_data);
   }
   /* Fenced writes: they throw QUORATE_LOCK_LOST, and write nothing, unless it is still held. */
   PutResult put(std::string_view key, std::string_view value, const PutOptions &options = {},
@@ -944,13 +900,12 @@ class [[nodiscard]] Lock {
     return detail::commit(quorate_lock_txn, handle_, txn.handle_.get(), wait);
   }
   void unlock(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_lock_unlock(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_lock_unlock, handle_.get(), wait.limit_ms, wait.cancel);
   }
 
  protected:
   friend class Client;
+  friend struct detail::Access;
   /* Calls `job` with a guard that borrows `lent`. Turns an exception into the job's code and error. */
   template <typename Guard>
   static std::int32_t lend(quorate_lock_t *lent, Guard guard,
@@ -986,17 +941,14 @@ class [[nodiscard]] Leadership : private Lock {
  public:
   using Lock::name, Lock::key, Lock::token, Lock::is_lost, Lock::wait_lost, Lock::notify, Lock::put, Lock::txn;
   void proclaim(std::string_view value, Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_leadership_proclaim(get(), value.data(), value.size(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_leadership_proclaim, get(), value.data(), value.size(), wait.limit_ms,
+                 wait.cancel);
   }
   /* An instance that is listed only while this program leads. */
   Registration register_instance(const std::string &service, const std::string &address,
                                  const InstanceOptions &given = {}, Wait wait = {}) const {
-    Registration registration;
-    detail::register_instance(quorate_leadership_register, get(), service, address, given, wait,
-                              registration.handle_);
-    return registration;
+    return detail::register_instance(quorate_leadership_register, get(), service, address, given,
+                                     wait);
   }
   void resign(Wait wait = {}) { unlock(wait); }
 
@@ -1018,28 +970,17 @@ class [[nodiscard]] Lease {
   milliseconds ttl() const noexcept { return milliseconds(quorate_lease_ttl_ms(handle_.get())); }
   bool is_lost() const noexcept { return quorate_lease_is_lost(handle_.get()); }
   bool wait_lost(Wait wait = {}) const {
-    bool lost = false;
-    detail::call([&](auto error) {
-      return quorate_lease_wait_lost(handle_.get(), wait.limit_ms, wait.cancel, &lost, error);
-    });
-    return lost;
+    return detail::ask<bool>(quorate_lease_wait_lost, handle_.get(), wait.limit_ms, wait.cancel);
   }
   Watch notify(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_lease_notify(handle_.get(), queue.get(), user_data,
-                                  detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_lease_notify, handle_.get(), queue.get(), user_data);
   }
   void revoke(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_lease_revoke(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_lease_revoke, handle_.get(), wait.limit_ms, wait.cancel);
   }
 
  private:
-  friend class Client;
+  friend struct detail::Access;
   detail::Owned<quorate_lease_t, quorate_lease_free> handle_;
 };
 
@@ -1054,9 +995,7 @@ class [[nodiscard]] Participant : public Lock {
  public:
   /* Waits until all participants of the round have left. */
   void leave(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_double_barrier_leave(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_double_barrier_leave, handle_.get(), wait.limit_ms, wait.cancel);
   }
 };
 
@@ -1064,9 +1003,7 @@ class [[nodiscard]] Participant : public Lock {
 class [[nodiscard]] Run : public Lock {
  public:
   void done(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_once_done(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_once_done, handle_.get(), wait.limit_ms, wait.cancel);
   }
 };
 
@@ -1204,29 +1141,22 @@ class [[nodiscard]] Claim : public Lock {
  public:
   const WorkItem &item() const noexcept { return item_; }
   void ack(Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_claim_ack(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_claim_ack, handle_.get(), wait.limit_ms, wait.cancel);
   }
   /* Returns the item to its queue, with a delay or an error. */
   void release(const ReleaseOptions &given = {}, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_claim_release(handle_.get(), given.delay ? given.delay->count() : QUORATE_UNSET,
-                                   detail::optional_text(given.error), wait.limit_ms, wait.cancel,
-                                   error);
-    });
+    detail::call(quorate_claim_release, handle_.get(),
+                 given.delay ? given.delay->count() : QUORATE_UNSET,
+                 detail::optional_text(given.error), wait.limit_ms, wait.cancel);
   }
   /* Sets the item aside as a dead letter now. */
   void reject(const std::string &last_error, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_claim_reject(handle_.get(), last_error.c_str(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_claim_reject, handle_.get(), last_error.c_str(), wait.limit_ms,
+                 wait.cancel);
   }
   /* Returns the item after a delay. This delivery does not count. */
   void postpone(milliseconds delay, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_claim_postpone(handle_.get(), delay.count(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_claim_postpone, handle_.get(), delay.count(), wait.limit_ms, wait.cancel);
   }
 
  private:
@@ -1258,10 +1188,9 @@ class WorkQueue {
       to.traceparent = detail::optional_text(from.traceparent);
       items.push_back({value.data(), value.size(), &to});
     }
-    detail::Owned<quorate_text_list_t, quorate_text_list_free> list;
-    detail::call([&](auto error) {
-      return quorate_work_queue_put_all(handle_.get(), items.data(), items.size(), wait.limit_ms, wait.cancel, detail::Into(list), error);
-    });
+    auto list = detail::fetch<quorate_text_list_free>(quorate_work_queue_put_all, handle_.get(),
+                                                      items.data(), items.size(), wait.limit_ms,
+                                                      wait.cancel);
     std::vector<std::optional<std::string>> ids(list->text_count);
     for (std::size_t i = 0; i < ids.size(); i++)
       if (*list->texts[i] != 0) ids[i] = list->texts[i];
@@ -1270,11 +1199,8 @@ class WorkQueue {
   /* Waits for an item as long as `wait` allows; throws QUORATE_TIMEOUT then. */
   Claim claim(Wait wait = {}) const {
     detail::Owned<quorate_lock_t, quorate_lock_free> claim;
-    detail::Owned<quorate_work_item_t, quorate_work_item_free> item;
-    detail::call([&](auto error) {
-      return quorate_work_queue_claim(handle_.get(), wait.limit_ms, wait.cancel,
-                                      detail::Into(claim), detail::Into(item), error);
-    });
+    auto item = detail::fetch<quorate_work_item_free>(
+        quorate_work_queue_claim, handle_.get(), wait.limit_ms, wait.cancel, detail::Into(claim));
     return Claim(std::move(claim), *item);
   }
   /* Calls `job` for each item until `stop` is fired: see quorate_work_queue_run(). An exception from
@@ -1297,8 +1223,8 @@ class WorkQueue {
   /* Opens a conditional queue. */
   void release(Wait wait = {}) const { call(quorate_work_queue_release, wait); }
   WorkQueueStatus status(Wait wait = {}) const {
-    detail::Owned<quorate_work_queue_status_t, quorate_work_queue_status_free> status;
-    call(quorate_work_queue_status, wait, detail::Into(status));
+    auto status = detail::fetch<quorate_work_queue_status_free>(
+        quorate_work_queue_status, handle_.get(), wait.limit_ms, wait.cancel);
     return {status->ready, status->claimed, status->dead, status->waiting, status->open,
             status->delayed, status->paused};
   }
@@ -1307,11 +1233,9 @@ class WorkQueue {
   }
   /* `state` is "ready", "claimed", "delayed" or "dead". */
   std::vector<WorkItem> items(const std::string &state = "ready", std::size_t limit = 100, Wait wait = {}) const {
-    detail::Owned<quorate_work_item_list_t, quorate_work_item_list_free> list;
-    detail::call([&](auto error) {
-      return quorate_work_queue_items(handle_.get(), detail::text(state), limit, wait.limit_ms, wait.cancel,
-                                             detail::Into(list), error);
-    });
+    auto list = detail::fetch<quorate_work_item_list_free>(quorate_work_queue_items, handle_.get(),
+                                                           detail::text(state), limit,
+                                                           wait.limit_ms, wait.cancel);
     std::vector<WorkItem> found;
     for (std::size_t i = 0; i < list->item_count; i++) found.emplace_back(*list->items[i]);
     return found;
@@ -1323,33 +1247,25 @@ class WorkQueue {
   void resume(Wait wait = {}) const { call(quorate_work_queue_resume, wait); }
   /* These two return the number of items. */
   std::uint64_t requeue_dead_letters(Wait wait = {}) const {
-    std::uint64_t count = 0;
-    call(quorate_work_queue_requeue_dead_letters, wait, &count);
-    return count;
+    return detail::ask<std::uint64_t>(quorate_work_queue_requeue_dead_letters, handle_.get(),
+                                      wait.limit_ms, wait.cancel);
   }
   std::uint64_t purge(Wait wait = {}) const {
-    std::uint64_t count = 0;
-    call(quorate_work_queue_purge, wait, &count);
-    return count;
+    return detail::ask<std::uint64_t>(quorate_work_queue_purge, handle_.get(), wait.limit_ms,
+                                      wait.cancel);
   }
   /* Deletes the stored settings; the items remain. */
   void reset(Wait wait = {}) const { call(quorate_work_queue_reset, wait); }
 
  private:
-  friend class Client;
-  template <typename F, typename... A>
-  void call(F function, Wait wait, A &&...results) const {
-    detail::call([&](auto error) {
-      return function(handle_.get(), wait.limit_ms, wait.cancel, results..., error);
-    });
+  friend struct detail::Access;
+  template <typename F>
+  void call(F function, Wait wait) const {
+    detail::call(function, handle_.get(), wait.limit_ms, wait.cancel);
   }
   template <typename F>
   bool change(F function, const std::string &id, Wait wait) const {
-    bool found = false;
-    detail::call([&](auto error) {
-      return function(handle_.get(), detail::text(id), wait.limit_ms, wait.cancel, &found, error);
-    });
-    return found;
+    return detail::ask<bool>(function, handle_.get(), detail::text(id), wait.limit_ms, wait.cancel);
   }
   detail::Owned<quorate_work_queue_t, quorate_work_queue_free> handle_;
 };
@@ -1384,27 +1300,19 @@ class Partition : public Lock {
   }
   /* As this job received or last saved it. */
   std::optional<std::string> checkpoint() const {
-    return detail::text_of([&](quorate_text_t **made, auto error) {
-      return quorate_partition_checkpoint(handle_.get(), made, error);
-    });
+    return detail::text_of(quorate_partition_checkpoint, handle_.get());
   }
   /* A fenced write of the checkpoint that the partition's next job receives. */
   void save(std::string_view value, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_partition_save(handle_.get(), value.data(), value.size(), wait.limit_ms,
-                                    wait.cancel, error);
-    });
+    detail::call(quorate_partition_save, handle_.get(), value.data(), value.size(), wait.limit_ms,
+                 wait.cancel);
   }
   /* Whether the job should return: see quorate_partition_is_stopping(). */
   bool is_stopping() const noexcept { return quorate_partition_is_stopping(handle_.get()); }
   /* True once it is stopping; false when the time is up. */
   bool wait_stopping(Wait wait = {}) const {
-    bool stopping = false;
-    detail::call([&](auto error) {
-      return quorate_partition_wait_stopping(handle_.get(), wait.limit_ms, wait.cancel, &stopping,
-                                             error);
-    });
-    return stopping;
+    return detail::ask<bool>(quorate_partition_wait_stopping, handle_.get(), wait.limit_ms,
+                             wait.cancel);
   }
 
  private:
@@ -1434,20 +1342,15 @@ class Partitions {
   }
   /* The name of the partition that a pick with this key goes to. */
   std::string partition_of(std::string_view key) const {
-    return *detail::text_of([&](quorate_text_t **made, auto error) {
-      return quorate_partition_of(handle_.get(), key.data(), key.size(), made, error);
-    });
+    return *detail::text_of(quorate_partition_of, handle_.get(), key.data(), key.size());
   }
 
  private:
-  friend class Client;
+  friend struct detail::Access;
   template <typename F>
   void change(F function, const std::vector<std::string> &names, Wait wait) const {
-    std::vector<const char *> texts;
-    for (const std::string &name : names) texts.push_back(detail::text(name));
-    detail::call([&](auto error) {
-      return function(handle_.get(), texts.data(), texts.size(), wait.limit_ms, wait.cancel, error);
-    });
+    auto texts = detail::texts(names);
+    detail::call(function, handle_.get(), texts.data(), texts.size(), wait.limit_ms, wait.cancel);
   }
   detail::Owned<quorate_partitions_t, quorate_partitions_free> handle_;
 };
@@ -1508,37 +1411,24 @@ class Config {
   std::string prefix() const { return quorate_config_prefix(handle_.get()); }
   /* Two calls may see different revisions: read keys that belong together from one snapshot(). */
   std::optional<std::string> get(const std::string &key) const {
-    detail::Owned<quorate_config_value_t, quorate_config_value_free> found;
-    detail::call([&](auto error) {
-      return quorate_config_get(handle_.get(), detail::text(key), detail::Into(found), error);
-    });
+    auto found = detail::fetch<quorate_config_value_free>(quorate_config_get, handle_.get(),
+                                                          detail::text(key));
     if (!found) return std::nullopt;
     return detail::bytes(found->value, found->value_size);
   }
   ConfigSnapshot snapshot() const {
-    detail::Owned<quorate_config_snapshot_t, quorate_config_snapshot_free> snapshot;
-    detail::call([&](auto error) {
-      return quorate_config_snapshot(handle_.get(), detail::Into(snapshot), error);
-    });
-    return ConfigSnapshot(*snapshot);
+    return ConfigSnapshot(*detail::fetch<quorate_config_snapshot_free>(quorate_config_snapshot,
+                                                                       handle_.get()));
   }
   ConfigStatus status() const {
-    detail::Owned<quorate_config_status_t, quorate_config_status_free> status;
-    detail::call([&](auto error) {
-      return quorate_config_status(handle_.get(), detail::Into(status), error);
-    });
-    return ConfigStatus(*status);
+    return ConfigStatus(*detail::fetch<quorate_config_status_free>(quorate_config_status,
+                                                                   handle_.get()));
   }
   Watch watch(const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_config_watch(handle_.get(), queue.get(), user_data,
-                                  detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_config_watch, handle_.get(), queue.get(), user_data);
   }
   void close() {
-    detail::call([&](auto error) { return quorate_config_close(handle_.get(), error); });
+    detail::call(quorate_config_close, handle_.get());
   }
 
  private:
@@ -1606,8 +1496,7 @@ class Client {
   explicit Client(const Options &given = {}) {
     quorate_client_options_t options;
     quorate_client_options_init(&options, sizeof options);
-    std::vector<const char *> endpoints;
-    for (const auto &endpoint : given.endpoints) endpoints.push_back(detail::text(endpoint));
+    auto endpoints = detail::texts(given.endpoints);
     options.endpoints = endpoints.data();
     options.endpoint_count = endpoints.size();
     options.default_namespace = detail::optional_text(given.default_namespace);
@@ -1629,8 +1518,7 @@ class Client {
     options.password = detail::optional_text(given.password);
     options.password_file = detail::optional_text(given.password_file);
     options.token = detail::optional_text(given.token);
-    std::vector<const char *> backups;
-    for (const auto &endpoint : given.backup_endpoints) backups.push_back(detail::text(endpoint));
+    auto backups = detail::texts(given.backup_endpoints);
     options.backup_endpoints = backups.data();
     options.backup_endpoint_count = backups.size();
     options.backup_credentials = detail::optional_text(given.backup_credentials);
@@ -1655,36 +1543,27 @@ class Client {
     }
     options.static_instances = instances.data();
     options.static_instance_count = instances.size();
-    detail::call([&](auto error) {
-      return quorate_client_open(&options, detail::Into(handle_), error);
-    });
+    detail::call(quorate_client_open, &options, detail::Into(handle_));
   }
 
   void connected(Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_client_connected(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_client_connected, handle_.get(), wait.limit_ms, wait.cancel);
   }
   quorate_connection_state_t connection_state() const noexcept {
     return static_cast<quorate_connection_state_t>(quorate_client_connection_state(handle_.get()));
   }
   void close(Wait wait = {}) {
-    detail::call([&](auto error) {
-      return quorate_client_close(handle_.get(), wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_client_close, handle_.get(), wait.limit_ms, wait.cancel);
   }
   quorate_metrics_t metrics() const {
     quorate_metrics_t metrics;
     metrics.struct_size = sizeof metrics;
-    detail::call([&](auto error) { return quorate_metrics(handle_.get(), &metrics, error); });
+    detail::call(quorate_metrics, handle_.get(), &metrics);
     return metrics;
   }
   std::vector<ServerStatus> server_status(Wait wait = {}) const {
-    detail::Owned<quorate_server_list_t, quorate_server_list_free> list;
-    detail::call([&](auto error) {
-      return quorate_server_status(handle_.get(), wait.limit_ms, wait.cancel, detail::Into(list),
-                                   error);
-    });
+    auto list = detail::fetch<quorate_server_list_free>(quorate_server_status, handle_.get(),
+                                                        wait.limit_ms, wait.cancel);
     std::vector<ServerStatus> all;
     for (std::size_t i = 0; i < list->server_count; i++) {
       const quorate_server_t &one = *list->servers[i];
@@ -1707,56 +1586,29 @@ class Client {
 
   Registration register_instance(const std::string &service, const std::string &address,
                                  const InstanceOptions &given = {}, Wait wait = {}) const {
-    Registration registration;
-    detail::register_instance(quorate_register, handle_.get(), service, address, given, wait,
-                              registration.handle_);
-    return registration;
+    return detail::register_instance(quorate_register, handle_.get(), service, address, given,
+                                     wait);
   }
   /* Registers a server that listens, in the background. */
   Serving serving(const std::string &service, const std::string &address,
                   const InstanceOptions &given = {}) const {
-    Serving serving;
     auto metadata = detail::labels(given.metadata);
     auto options = detail::options_of(given, metadata);
-    detail::call([&](auto error) {
-      return quorate_serving_open(handle_.get(), detail::text(service), detail::text(address),
-                                  &options, detail::Into(serving.handle_), error);
-    });
-    return serving;
+    return detail::make<Serving>(quorate_serving_open, handle_.get(), detail::text(service),
+                                 detail::text(address), &options);
   }
   View discover(const std::string &service, Wait wait = {}) const {
-    detail::Owned<quorate_view_t, quorate_view_free> view;
-    detail::call([&](auto error) {
-      return quorate_discover(handle_.get(), detail::text(service), wait.limit_ms, wait.cancel,
-                              detail::Into(view), error);
-    });
-    return View(*view);
+    return View(*detail::fetch<quorate_view_free>(
+        quorate_discover, handle_.get(), detail::text(service), wait.limit_ms, wait.cancel));
   }
   Service service(const std::string &name) const {
-    Service service;
-    detail::call([&](auto error) {
-      return quorate_service_open(handle_.get(), detail::text(name),
-                                  detail::Into(service.handle_), error);
-    });
-    return service;
+    return detail::make<Service>(quorate_service_open, handle_.get(), detail::text(name));
   }
   Pick pick(const std::string &service, const PickOptions &options = {}) const {
-    Pick pick;
-    detail::pick_with(options, [&](auto options, auto error) {
-      return quorate_pick(handle_.get(), detail::text(service), options,
-                          detail::Into(pick.handle_), error);
-    });
-    return pick;
+    return detail::pick(quorate_pick_call, options, nullptr, handle_.get(), detail::text(service));
   }
   Pick pick(const std::string &service, const PickOptions &options, const Call &call) const {
-    Pick pick;
-    detail::Labels labels;
-    quorate_call_t given = detail::call_of(call, labels);
-    detail::pick_with(options, [&](auto options, auto error) {
-      return quorate_pick_call(handle_.get(), detail::text(service), options, &given,
-                               detail::Into(pick.handle_), error);
-    });
-    return pick;
+    return detail::pick(quorate_pick_call, options, &call, handle_.get(), detail::text(service));
   }
   /* Throws QUORATE_PERMISSION_DENIED, or QUORATE_RESOURCE_EXHAUSTED with a retry_after(). */
   Admission admit(const std::string &service, const Call &call = {}, Wait wait = {}) const {
@@ -1776,33 +1628,25 @@ class Client {
   }
   /* From memory; none if the service has no policy, or if it is not known yet. */
   std::optional<Policy> policy(const std::string &service) const {
-    detail::Owned<quorate_policy_t, quorate_policy_free> policy;
-    detail::call([&](auto error) {
-      return quorate_policy(handle_.get(), detail::text(service), detail::Into(policy), error);
-    });
+    auto policy = detail::fetch<quorate_policy_free>(quorate_policy, handle_.get(),
+                                                     detail::text(service));
     return policy ? std::make_optional(Policy{policy->revision, policy->json}) : std::nullopt;
   }
   /* The value to send in the header `quorate-caller`. */
   std::optional<std::string> caller() const {
-    return detail::text_of([&](quorate_text_t **caller, auto error) {
-      return quorate_client_caller(handle_.get(), caller, error);
-    });
+    return detail::text_of(quorate_client_caller, handle_.get());
   }
   std::optional<std::string> zone() const {
-    return detail::text_of([&](quorate_text_t **zone, auto error) {
-      return quorate_client_zone(handle_.get(), zone, error);
-    });
+    return detail::text_of(quorate_client_zone, handle_.get());
   }
   bool may_retry(const std::string &service) const {
     return quorate_may_retry(handle_.get(), detail::text(service));
   }
   std::vector<Summary> list_services(const std::optional<std::string> &of_namespace = std::nullopt,
                                      Wait wait = {}) const {
-    detail::Owned<quorate_summary_list_t, quorate_summary_list_free> list;
-    detail::call([&](auto error) {
-      return quorate_list_services(handle_.get(), detail::optional_text(of_namespace),
-                                   wait.limit_ms, wait.cancel, detail::Into(list), error);
-    });
+    auto list = detail::fetch<quorate_summary_list_free>(quorate_list_services, handle_.get(),
+                                                         detail::optional_text(of_namespace),
+                                                         wait.limit_ms, wait.cancel);
     std::vector<Summary> all;
     for (std::size_t i = 0; i < list->service_count; i++) {
       const quorate_summary_t &one = *list->services[i];
@@ -1813,12 +1657,8 @@ class Client {
   }
   Watch watch_service(const std::string &service, const Queue &queue,
                       void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_watch_service(handle_.get(), detail::text(service), queue.get(), user_data,
-                                   detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_watch_service, handle_.get(), detail::text(service),
+                               queue.get(), user_data);
   }
 
   /* Waits in line as long as `wait` allows; throws QUORATE_TIMEOUT then. */
@@ -1858,10 +1698,8 @@ class Client {
     Leadership leadership;
     auto options = options_of(hold);
     quorate_leadership_t *won = nullptr;
-    detail::call([&](auto error) {
-      return quorate_campaign(handle_.get(), detail::text(election), value.data(), value.size(),
-                              &options, wait.limit_ms, wait.cancel, &won, error);
-    });
+    detail::call(quorate_campaign, handle_.get(), detail::text(election), value.data(),
+                 value.size(), &options, wait.limit_ms, wait.cancel, &won);
     leadership.handle_.reset(reinterpret_cast<quorate_lock_t *>(won));
     return leadership;
   }
@@ -1894,37 +1732,23 @@ class Client {
     }
   }
   std::optional<Leader> leader(const std::string &election, Wait wait = {}) const {
-    detail::Owned<quorate_leader_t, quorate_leader_free> found;
-    detail::call([&](auto error) {
-      return quorate_leader(handle_.get(), detail::text(election), wait.limit_ms, wait.cancel,
-                            detail::Into(found), error);
-    });
+    auto found = detail::fetch<quorate_leader_free>(
+        quorate_leader, handle_.get(), detail::text(election), wait.limit_ms, wait.cancel);
     if (!found) return std::nullopt;
     return Leader{detail::bytes(found->value, found->value_size),
                   detail::bytes(found->key, found->key_size), found->token};
   }
   Watch observe(const std::string &election, const Queue &queue, void *user_data = nullptr) const {
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_observe(handle_.get(), detail::text(election), queue.get(), user_data,
-                             detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_observe, handle_.get(), detail::text(election), queue.get(),
+                               user_data);
   }
   Lease lease(milliseconds ttl, Wait wait = {}) const {
-    Lease lease;
-    detail::call([&](auto error) {
-      return quorate_lease(handle_.get(), ttl.count(), wait.limit_ms, wait.cancel,
-                           detail::Into(lease.handle_), error);
-    });
-    return lease;
+    return detail::make<Lease>(quorate_lease, handle_.get(), ttl.count(), wait.limit_ms,
+                               wait.cancel);
   }
   std::optional<LeaseInfo> lease_time_to_live(std::int64_t id, Wait wait = {}) const {
-    detail::Owned<quorate_lease_info_t, quorate_lease_info_free> info;
-    detail::call([&](auto error) {
-      return quorate_lease_time_to_live(handle_.get(), id, wait.limit_ms, wait.cancel,
-                                        detail::Into(info), error);
-    });
+    auto info = detail::fetch<quorate_lease_info_free>(quorate_lease_time_to_live, handle_.get(),
+                                                       id, wait.limit_ms, wait.cancel);
     if (!info) return std::nullopt;
     LeaseInfo found{info->id, milliseconds(info->granted_ms), milliseconds(info->remaining_ms), {}};
     for (std::size_t i = 0; i < info->key_count; i++) {
@@ -1939,38 +1763,26 @@ class Client {
   }
   std::optional<KeyValue> get(std::string_view key, std::int64_t revision = 0,
                               bool serializable = false, Wait wait = {}) const {
-    detail::Owned<quorate_key_value_t, quorate_key_value_free> found;
-    detail::call([&](auto error) {
-      return quorate_get(handle_.get(), key.data(), key.size(), revision, serializable,
-                         wait.limit_ms, wait.cancel, detail::Into(found), error);
-    });
+    auto found = detail::fetch<quorate_key_value_free>(quorate_get, handle_.get(), key.data(),
+                                                       key.size(), revision, serializable,
+                                                       wait.limit_ms, wait.cancel);
     return found ? std::make_optional<KeyValue>(*found) : std::nullopt;
   }
   RangeResult range(const RangeOptions &options, Wait wait = {}) const {
     auto given = detail::options_of(options);
-    detail::Owned<quorate_range_result_t, quorate_range_result_free> result;
-    detail::call([&](auto error) {
-      return quorate_range(handle_.get(), &given, wait.limit_ms, wait.cancel, detail::Into(result),
-                           error);
-    });
-    return RangeResult(*result);
+    return RangeResult(*detail::fetch<quorate_range_result_free>(
+        quorate_range, handle_.get(), &given, wait.limit_ms, wait.cancel));
   }
   /* Answers how many keys are gone. */
   std::uint64_t erase(std::string_view key, bool prefix = false, Wait wait = {}) const {
-    std::uint64_t deleted = 0;
-    detail::call([&](auto error) {
-      return quorate_delete(handle_.get(), key.data(), key.size(), prefix, wait.limit_ms,
-                            wait.cancel, &deleted, error);
-    });
-    return deleted;
+    return detail::ask<std::uint64_t>(quorate_delete, handle_.get(), key.data(), key.size(), prefix,
+                                      wait.limit_ms, wait.cancel);
   }
   TxnResult txn(const Txn &txn, Wait wait = {}) const {
     return detail::commit(quorate_txn_commit, handle_, txn.handle_.get(), wait);
   }
   void compact(std::int64_t revision, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_compact(handle_.get(), revision, wait.limit_ms, wait.cancel, error);
-    });
+    detail::call(quorate_compact, handle_.get(), revision, wait.limit_ms, wait.cancel);
   }
   Watch watch(std::string_view key, const Queue &queue, const WatchOptions &options = {},
               void *user_data = nullptr) const {
@@ -1979,12 +1791,8 @@ class Client {
     given.start_revision = options.start_revision;
     given.prefix = options.prefix;
     given.previous = options.previous;
-    Watch watch;
-    detail::call([&](auto error) {
-      return quorate_watch(handle_.get(), key.data(), key.size(), &given, queue.get(), user_data,
-                           detail::Into(watch.handle_), error);
-    });
-    return watch;
+    return detail::make<Watch>(quorate_watch, handle_.get(), key.data(), key.size(), &given,
+                               queue.get(), user_data);
   }
 
   WorkQueue work_queue(const std::string &name, const WorkQueueOptions &given = {}) const {
@@ -1996,20 +1804,14 @@ class Client {
     options.opens_on_item = detail::optional_text(given.opens_on_item);
     options.opens_on_release = given.opens_on_release;
     options.priority = given.priority;
-    WorkQueue queue;
-    detail::call([&](auto error) {
-      return quorate_work_queue_open(handle_.get(), detail::text(name), &options,
-                                     detail::Into(queue.handle_), error);
-    });
-    return queue;
+    return detail::make<WorkQueue>(quorate_work_queue_open, handle_.get(), detail::text(name),
+                                   &options);
   }
 
   /* The names of the work queues with this prefix. */
   std::vector<std::string> work_queues(const std::string &prefix = "", Wait wait = {}) const {
-    detail::Owned<quorate_text_list_t, quorate_text_list_free> list;
-    detail::call([&](auto error) {
-      return quorate_work_queues(handle_.get(), detail::text(prefix), wait.limit_ms, wait.cancel, detail::Into(list), error);
-    });
+    auto list = detail::fetch<quorate_text_list_free>(
+        quorate_work_queues, handle_.get(), detail::text(prefix), wait.limit_ms, wait.cancel);
     return {list->texts, list->texts + list->text_count};
   }
 
@@ -2020,25 +1822,17 @@ class Client {
   }
   /* Sets a barrier until remove_barrier(). */
   void set_barrier(const std::string &name, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_barrier_set(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
-                                 error);
-    });
+    detail::call(quorate_barrier_set, handle_.get(), detail::text(name), wait.limit_ms,
+                 wait.cancel);
   }
   /* Returns whether it was set or held. */
   bool remove_barrier(const std::string &name, Wait wait = {}) const {
-    bool removed = false;
-    detail::call([&](auto error) {
-      return quorate_barrier_remove(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
-                                    &removed, error);
-    });
-    return removed;
+    return detail::ask<bool>(quorate_barrier_remove, handle_.get(), detail::text(name),
+                             wait.limit_ms, wait.cancel);
   }
   void wait_barrier(const std::string &name, Wait wait = {}) const {
-    detail::call([&](auto error) {
-      return quorate_barrier_wait(handle_.get(), detail::text(name), wait.limit_ms, wait.cancel,
-                                  error);
-    });
+    detail::call(quorate_barrier_wait, handle_.get(), detail::text(name), wait.limit_ms,
+                 wait.cancel);
   }
   /* Waits until `count` participants have entered. */
   [[nodiscard]] Participant enter_double_barrier(
@@ -2107,12 +1901,8 @@ class Client {
       options.address = detail::text(given.instance->address);
       options.instance = &instance;
     }
-    Partitions group;
-    detail::call([&](auto error) {
-      return quorate_partitions_open(handle_.get(), detail::text(name), &options,
-                                     detail::Into(group.handle_), error);
-    });
-    return group;
+    return detail::make<Partitions>(quorate_partitions_open, handle_.get(), detail::text(name),
+                                    &options);
   }
 
   Config config(const std::string &prefix, const ConfigOptions &given = {}, Wait wait = {}) const {
@@ -2127,10 +1917,8 @@ class Client {
       options.validator = &Config::validate;
       options.user_data = config.validator_.get();
     }
-    detail::call([&](auto error) {
-      return quorate_config_open(handle_.get(), detail::text(prefix), &options, wait.limit_ms,
-                                 wait.cancel, detail::Into(config.handle_), error);
-    });
+    detail::call(quorate_config_open, handle_.get(), detail::text(prefix), &options, wait.limit_ms,
+                 wait.cancel, detail::Into(config.handle_));
     return config;
   }
 
@@ -2140,27 +1928,19 @@ class Client {
   /* Calls a function that makes a guard; `leading` are its arguments before the options. */
   template <typename Guard, typename F, typename... A>
   Guard acquire(F function, Wait wait, const HoldOptions &hold, A... leading) const {
-    Guard guard;
     auto options = options_of(hold);
-    detail::call([&](auto error) {
-      return function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
-                      detail::Into(guard.handle_), error);
-    });
-    return guard;
+    return detail::make<Guard>(function, handle_.get(), leading..., &options, wait.limit_ms,
+                               wait.cancel);
   }
   template <typename F, typename... A>
   std::optional<Lock> try_acquire(F function, Wait wait, const HoldOptions &hold,
                                   A... leading) const {
     Lock lock;
     auto options = options_of(hold);
-    quorate_error_t *error = nullptr;
-    quorate_code_t code = function(handle_.get(), leading..., &options, wait.limit_ms, wait.cancel,
-                                   detail::Into(lock.handle_), &error);
-    if (code == QUORATE_CONFLICT) {
-      quorate_error_free(&error);
-      return std::nullopt;
-    }
-    if (code != QUORATE_OK) throw detail::taken(error, code);
+    bool is_held = detail::call_unless(QUORATE_CONFLICT, function, handle_.get(), leading...,
+                                       &options, wait.limit_ms, wait.cancel,
+                                       detail::Into(lock.handle_));
+    if (!is_held) return std::nullopt;
     return lock;
   }
   static quorate_hold_options_t options_of(const HoldOptions &given) {
