@@ -4,7 +4,7 @@ use quorate_proto::log::Amendment;
 use quorate_proto::v1::Alert;
 use quorate_store::Catalog;
 
-use super::catalog::{self, decode, document};
+use super::catalog::{self, document};
 use super::silences;
 
 const ALERTS: &str = "alert/";
@@ -35,8 +35,7 @@ pub fn with_silences(catalog: &Catalog) -> Vec<Alert> {
 
 /// The stored alert with the same name and service.
 pub fn current(catalog: &Catalog, alert: &Alert) -> Option<Alert> {
-    let name = name(alert);
-    decode(&name, catalog.get(&name)?)
+    catalog::read(catalog, &name(alert))
 }
 
 pub fn change(catalog: &Catalog, put: &[Alert], delete: &[Alert]) -> Amendment {

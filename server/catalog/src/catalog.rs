@@ -37,7 +37,7 @@ const LONGEST_TEXT: usize = 512;
 
 /// The slot table, once there is one.
 pub fn slot_table(catalog: &Catalog) -> Option<v1::SlotTable> {
-    decode(SLOTS, catalog.get(SLOTS)?)
+    read(catalog, SLOTS)
 }
 
 /// Whether the slot table, an override, an update, the region or an import changed between two versions.
@@ -59,13 +59,26 @@ pub fn unchanged(catalog: &Catalog) -> Amendment {
     }
 }
 
+/// An amendment of this version of the catalog that stores `documents`.
+pub(crate) fn putting(
+    catalog: &Catalog,
+    documents: impl IntoIterator<Item = Document>,
+) -> Amendment {
+    let mut amendment = unchanged(catalog);
+    amendment.put.extend(documents);
+    amendment
+}
+
+/// An amendment of this version of the catalog that deletes `names`.
+pub(crate) fn deleting(catalog: &Catalog, names: impl IntoIterator<Item = String>) -> Amendment {
+    let mut amendment = unchanged(catalog);
+    amendment.delete.extend(names);
+    amendment
+}
+
 /// The catalog update that stores this slot table.
 pub fn set_slot_table(catalog: &Catalog, table: &v1::SlotTable) -> Amendment {
-    Amendment {
-        version: catalog.version(),
-        put: vec![document(SLOTS.to_owned(), table)],
-        delete: Vec::new(),
-    }
+    putting(catalog, [document(SLOTS.to_owned(), table)])
 }
 
 /// The catalog update that applies an admin change and adds its audit record.
@@ -111,14 +124,10 @@ fn check_texts<const N: usize>(texts: [&String; N]) -> Result<(), Error> {
 
 /// The next numbered document name under `prefix`, which sorts after the existing ones.
 fn next_name(catalog: &Catalog, prefix: &str) -> String {
-    format!("{prefix}{:020}", next_number(catalog, prefix))
-}
-
-fn next_number(catalog: &Catalog, prefix: &str) -> u64 {
     let last = catalog
         .last_in(prefix)
         .and_then(|name| name[prefix.len()..].parse().ok());
-    last.unwrap_or(0u64) + 1
+    format!("{prefix}{:020}", last.unwrap_or(0u64) + 1)
 }
 
 pub fn document(name: String, content: &impl Message) -> Document {
@@ -133,6 +142,21 @@ pub fn all<T: Message + Default>(catalog: &Catalog, prefix: &str) -> Vec<T> {
     documents
         .filter_map(|(name, content)| decode(name, content))
         .collect()
+}
+
+/// The document `name`, if it exists and can be decoded.
+pub(crate) fn read<T: Message + Default>(catalog: &Catalog, name: &str) -> Option<T> {
+    decode(name, catalog.get(name)?)
+}
+
+/// The documents under `prefix` that [`next_name`] has named, with their numbers.
+fn numbered<'a, T: Message + Default>(
+    catalog: &'a Catalog,
+    prefix: &'a str,
+) -> impl Iterator<Item = (u64, T)> {
+    catalog.under(prefix).filter_map(move |(name, content)| {
+        Some((name[prefix.len()..].parse().ok()?, decode(name, content)?))
+    })
 }
 
 pub fn decode<T: Message + Default>(name: &str, content: &[u8]) -> Option<T> {

@@ -1,7 +1,6 @@
 //! The part of the catalog that edge nodes get.
 
 use prost::Message as _;
-use quorate_proto::log::Document;
 use quorate_proto::v1::{MirrorCatalogResponse, PersistentInstance};
 use quorate_server_base::authority::sha256;
 use quorate_server_base::probe;
@@ -60,10 +59,6 @@ fn without_secrets(name: &str, content: Vec<u8>) -> Vec<u8> {
     }
     let mut instance = PersistentInstance::decode(&*content).unwrap_or_default();
     probe::checks::withhold_secrets(&mut instance);
-    let mut document = Document {
-        name: String::new(),
-        content: instance.encode_to_vec(),
-    };
-    Owner::of(&content).append_to(&mut document);
-    document.content
+    let owner = Owner::of(&content);
+    owner.document(String::new(), &instance).content
 }

@@ -13,7 +13,7 @@ use quorate_server_base::authority::{records, succession};
 use quorate_server_base::links::EXPORTS;
 use quorate_store::kinds::HANDOVER;
 
-use crate::catalog::{decode, document, unchanged};
+use crate::catalog::{decode, deleting, document, read, unchanged};
 use crate::links::{self, IMPORTS, REGION};
 use crate::{Catalog, installation};
 
@@ -23,7 +23,7 @@ pub(crate) fn is_stored(catalog: &Catalog) -> bool {
 
 /// The stored handover, unless the standby has followed another source since.
 pub fn pending(catalog: &Catalog) -> Option<Handover> {
-    let handover: Handover = decode(HANDOVER, catalog.get(HANDOVER)?)?;
+    let handover: Handover = read(catalog, HANDOVER)?;
     [0, handover.source_cluster_id]
         .contains(&catalog.standby().source_cluster_id)
         .then_some(handover)
@@ -79,9 +79,7 @@ pub fn prepare(
 /// At the standby: stores or removes the handover; `None` if nothing changes.
 pub fn store(catalog: &Catalog, new: Option<Handover>) -> Option<Amendment> {
     let Some(mut new) = new else {
-        let mut amendment = unchanged(catalog);
-        amendment.delete.push(HANDOVER.to_owned());
-        return is_stored(catalog).then_some(amendment);
+        return is_stored(catalog).then(|| deleting(catalog, [HANDOVER.to_owned()]));
     };
     let old = pending(catalog);
     // The source signs anew each time, which is no change.

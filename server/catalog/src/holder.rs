@@ -113,6 +113,13 @@ impl Owner {
         Self::decode(content).unwrap_or_default()
     }
 
+    /// A document that belongs to this owner.
+    pub(crate) fn document(&self, name: String, content: &impl Message) -> Document {
+        let mut document = crate::catalog::document(name, content);
+        self.append_to(&mut document);
+        document
+    }
+
     pub(crate) fn append_to(&self, document: &mut Document) {
         document.content.extend(self.encode_to_vec());
     }

@@ -6,7 +6,7 @@ use quorate_server_base::address;
 use quorate_store::kinds::INSTALLATION;
 use quorate_types::{Error, ErrorCode};
 
-use crate::catalog::{decode, document, unchanged};
+use crate::catalog::{document, putting, read};
 use crate::{Catalog, handover};
 
 /// Empty. A restore and a forced new cluster drop it, even if the cluster keeps its id.
@@ -23,7 +23,7 @@ pub fn of(catalog: &Catalog) -> Option<Installation> {
 }
 
 pub(crate) fn own(catalog: &Catalog) -> Option<Installation> {
-    decode(INSTALLATION, catalog.get(INSTALLATION)?)
+    read(catalog, INSTALLATION)
 }
 
 /// The identity that the cluster shows to others. Its epoch is 0 unless it is a primary.
@@ -137,9 +137,6 @@ pub fn forget(catalog: &Catalog, cluster_id: u64) -> Result<Amendment, Error> {
 
 fn set_standbys(catalog: &Catalog, standbys: Vec<StandbyCluster>) -> Amendment {
     let record = own(catalog).map(|old| Installation { standbys, ..old });
-    let mut amendment = unchanged(catalog);
-    amendment
-        .put
-        .extend(record.map(|record| document(INSTALLATION.to_owned(), &record)));
-    amendment
+    let stored = record.map(|record| document(INSTALLATION.to_owned(), &record));
+    putting(catalog, stored)
 }

@@ -28,3 +28,8 @@ pub mod staging;
 mod tests;
 
 pub use quorate_store::Catalog;
+use quorate_types::{Error, ErrorCode};
+
+fn invalid(why: impl Into<String>) -> Error {
+    Error::new(ErrorCode::InvalidArgument, why)
+}

@@ -7,8 +7,8 @@ use quorate_proto::v1;
 use quorate_server_base::links::{EXPORTS, state, token};
 use quorate_types::{Error, ErrorCode, ServiceKey, origin};
 
-use crate::Catalog;
-use crate::catalog::{all, audited, decode, document, unchanged};
+use crate::catalog::{all, audited, deleting, document, putting, read};
+use crate::{Catalog, invalid};
 
 pub const REGION: &str = "region";
 /// Followed by the other region's name, as the directory of the exports is.
@@ -24,7 +24,7 @@ const MAX_KEEP: Duration = Duration::from_secs(7 * 24 * 3600);
 const MAX_DRAIN: Duration = Duration::from_secs(24 * 3600);
 
 pub fn region(catalog: &Catalog) -> Option<v1::RegionSettings> {
-    decode(REGION, catalog.get(REGION)?)
+    read(catalog, REGION)
 }
 
 pub fn imports(catalog: &Catalog) -> Vec<v1::LinkImport> {
@@ -42,8 +42,7 @@ pub fn exports(catalog: &Catalog) -> Vec<v1::LinkExport> {
 }
 
 pub fn export(catalog: &Catalog, region: &str) -> Option<v1::LinkExport> {
-    let name = format!("{EXPORTS}{region}");
-    decode(&name, catalog.get(&name)?)
+    read(catalog, &format!("{EXPORTS}{region}"))
 }
 
 /// The region's settings, without which there are no links.
@@ -57,14 +56,8 @@ pub fn require_region(catalog: &Catalog) -> Result<v1::RegionSettings, Error> {
     })
 }
 
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
-}
-
 fn put(catalog: &Catalog, name: String, content: &impl prost::Message) -> Amendment {
-    let mut amendment = unchanged(catalog);
-    amendment.put.push(document(name, content));
-    amendment
+    putting(catalog, [document(name, content)])
 }
 
 /// The name of a link's document, if there is room for it.
@@ -132,12 +125,8 @@ pub fn drain(
         0 => format!("restore the region {}", settings.name),
         percent => format!("drain the region {} by {percent}%", settings.name),
     };
-    audited(
-        catalog,
-        put(catalog, REGION.to_owned(), &settings),
-        action,
-        by,
-    )
+    let amendment = put(catalog, REGION.to_owned(), &settings);
+    audited(catalog, amendment, action, by)
 }
 
 /// # Errors
@@ -158,18 +147,12 @@ pub fn set_export(
                 "a * stands for a whole namespace, or for the end of a name, as in '*/orders' or 'shop/order*'",
             ));
         }
-        let any = |text: &str, is_open: bool| {
-            if is_open {
-                "any".to_owned()
-            } else {
-                text.to_owned()
-            }
-        };
-        let namespace = any(&scope.namespace, scope.namespace == "*");
-        let key = ServiceKey::new(
-            &namespace,
-            &any(&scope.name, scope.prefix && scope.name.is_empty()),
-        )?;
+        let is_open = scope.prefix && scope.name.is_empty();
+        let name = if is_open { "any" } else { &scope.name };
+        let key = match &*scope.namespace {
+            "*" => ServiceKey::new("any", name),
+            namespace => ServiceKey::new(namespace, name),
+        }?;
         if scope.namespace.is_empty() {
             key.namespace().clone_into(&mut scope.namespace);
         }
@@ -211,7 +194,7 @@ pub fn set_import(
             origin::name("region", &token.region)?
         )));
     }
-    let before = (catalog.get(&name)).and_then(|content| decode::<v1::LinkImport>(&name, content));
+    let before: Option<v1::LinkImport> = read(catalog, &name);
     let keep = match Duration::from_millis(change.keep_ms) {
         Duration::ZERO => before
             .as_ref()
@@ -236,10 +219,8 @@ pub fn set_import(
     };
     token::connector(&import)?;
     let action = format!("import the region {home}");
-    Ok((
-        audited(catalog, put(catalog, name, &import), action, by)?,
-        import,
-    ))
+    let amendment = audited(catalog, put(catalog, name, &import), action, by)?;
+    Ok((amendment, import))
 }
 
 /// Stores what was learned about the home of `import`. `None` if that is stored, or if an operator has changed the import.
@@ -249,7 +230,7 @@ pub fn set_home(
     home: &v1::LinkHome,
 ) -> Option<Amendment> {
     let name = format!("{IMPORTS}{}", import.token.as_ref()?.home_region);
-    let mut stored: v1::LinkImport = decode(&name, catalog.get(&name)?)?;
+    let mut stored: v1::LinkImport = read(catalog, &name)?;
     let is_new = stored.home.replace(home.clone()).unwrap_or_default() != *home;
     (is_new && has_same_settings(&stored, import)).then(|| put(catalog, name, &stored))
 }
@@ -282,7 +263,6 @@ pub fn remove(
         let why = format!("there is no {link}; 'quorate link list' shows the links");
         return Err(Error::new(ErrorCode::NotFound, why));
     }
-    let mut amendment = unchanged(catalog);
-    amendment.delete.push(name);
+    let amendment = deleting(catalog, [name]);
     audited(catalog, amendment, format!("remove the {link}"), by)
 }

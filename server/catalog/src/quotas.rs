@@ -10,7 +10,8 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
 pub use self::coverage::{Coverage, KeyRanges, added_instance, persistent_instances, warnings};
-use crate::catalog::{self, decode, document};
+use crate::catalog::{self, document};
+use crate::invalid;
 
 const QUOTAS: &str = "quota/";
 const MAX_QUOTAS: usize = 2_000;
@@ -24,8 +25,7 @@ fn name(subject: &Subject) -> String {
 }
 
 pub fn get(catalog: &Catalog, subject: &Subject) -> Option<v1::Quota> {
-    let name = name(subject);
-    decode(&name, catalog.get(&name)?)
+    catalog::read(catalog, &name(subject))
 }
 
 pub fn all(catalog: &Catalog) -> impl Iterator<Item = (Subject, v1::Quota)> + use<> {
@@ -86,16 +86,11 @@ pub fn set(
         );
         return Err(Error::new(ErrorCode::ResourceExhausted, why));
     }
-    let amendment = Amendment {
-        put: vec![document(name(&subject), &quota)],
-        ..catalog::unchanged(catalog)
-    };
+    let amendment = catalog::putting(catalog, [document(name(&subject), &quota)]);
     let action = format!("set the quota of {subject}: {}", describe(&quota));
     let action = quorate_server_base::printable::printable(&action, 2_048);
-    Ok((
-        catalog::audited(catalog, amendment, action, signature)?,
-        quota,
-    ))
+    let amendment = catalog::audited(catalog, amendment, action, signature)?;
+    Ok((amendment, quota))
 }
 
 /// Deletes a quota, with an audit record. Also returns the quota.
@@ -111,15 +106,10 @@ pub fn delete(
         let why = format!("{subject} has no quota; 'quorate quota list' shows the quotas");
         Error::new(ErrorCode::NotFound, why)
     })?;
-    let amendment = Amendment {
-        delete: vec![name(subject)],
-        ..catalog::unchanged(catalog)
-    };
+    let amendment = catalog::deleting(catalog, [name(subject)]);
     let action = format!("delete the quota of {subject}");
-    Ok((
-        catalog::audited(catalog, amendment, action, signature)?,
-        quota,
-    ))
+    let amendment = catalog::audited(catalog, amendment, action, signature)?;
+    Ok((amendment, quota))
 }
 
 /// The limits and lists of a quota, on one line.
@@ -167,8 +157,4 @@ fn check(catalog: &Catalog, subject: &Subject, quota: &v1::Quota) -> Result<(), 
         }
     }
     Ok(())
-}
-
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }

@@ -7,7 +7,7 @@ use quorate_proto::v1::{Rollout, Signature};
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::catalog::{self, decode, document};
+use super::catalog::{self, document};
 use super::holder::{Holder, namespace_in};
 use super::policies;
 use super::pool::Pool;
@@ -42,8 +42,7 @@ pub fn all(catalog: &Catalog) -> impl Iterator<Item = (ServiceKey, Rollout)> {
 }
 
 pub fn stored(catalog: &Catalog, service: &ServiceKey) -> Option<Rollout> {
-    let name = name(service);
-    decode(&name, catalog.get(&name)?)
+    catalog::read(catalog, &name(service))
 }
 
 /// A service's latest rollout, also reflecting a change of policy that the leader has yet to record.
@@ -108,8 +107,5 @@ pub fn put(catalog: &Catalog, service: &ServiceKey, rollout: &Rollout) -> Result
 }
 
 pub fn delete(catalog: &Catalog, service: &ServiceKey) -> Amendment {
-    Amendment {
-        delete: vec![name(service)],
-        ..catalog::unchanged(catalog)
-    }
+    catalog::deleting(catalog, [name(service)])
 }

@@ -8,7 +8,7 @@ use quorate_server_base::readable;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
-use super::catalog::{self, decode, document};
+use super::catalog::{self, document};
 use super::holder::{Holder, namespace_in};
 use super::pool::Pool;
 
@@ -31,8 +31,7 @@ fn name(target: &AlertTarget) -> String {
 }
 
 fn get(catalog: &Catalog, target: &AlertTarget) -> Option<Silence> {
-    let name = name(target);
-    decode(&name, catalog.get(&name)?)
+    catalog::read(catalog, &name(target))
 }
 
 /// The stored silences, sorted by namespace, service and alert.
@@ -56,10 +55,7 @@ pub fn covering(catalog: &Catalog, alert: &Alert) -> Option<Silence> {
 pub fn set(catalog: &Catalog, silence: &Silence) -> Result<Amendment, Error> {
     let target = silence.target.clone().unwrap_or_default();
     let signature = silence.signature.clone().unwrap_or_default();
-    let amendment = Amendment {
-        put: vec![document(name(&target), silence)],
-        ..catalog::unchanged(catalog)
-    };
+    let amendment = catalog::putting(catalog, [document(name(&target), silence)]);
     POOL.check(catalog, &amendment).map_err(|_| {
         let why = format!(
             "silence limit reached ({}); end some with 'quorate alerts unsilence', and silence a whole namespace instead",
@@ -88,15 +84,10 @@ pub fn clear(
         );
         Error::new(ErrorCode::NotFound, why)
     })?;
-    let amendment = Amendment {
-        delete: vec![name(target)],
-        ..catalog::unchanged(catalog)
-    };
+    let amendment = catalog::deleting(catalog, [name(target)]);
     let action = format!("end the silence of {text}");
-    Ok((
-        catalog::audited(catalog, amendment, action, signature)?,
-        silence,
-    ))
+    let amendment = catalog::audited(catalog, amendment, action, signature)?;
+    Ok((amendment, silence))
 }
 
 /// Deletes those of the `expired` silences that were not replaced meanwhile; `None` if there are none.
@@ -106,8 +97,5 @@ pub fn expire(catalog: &Catalog, expired: &[Silence]) -> Option<Amendment> {
         (get(catalog, target)? == *silence).then(|| name(target))
     });
     let delete: Vec<_> = names.collect();
-    (!delete.is_empty()).then(|| Amendment {
-        delete,
-        ..catalog::unchanged(catalog)
-    })
+    (!delete.is_empty()).then(|| catalog::deleting(catalog, delete))
 }

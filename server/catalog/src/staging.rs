@@ -58,9 +58,7 @@ pub fn copy(original: &Catalog, token_key: &[u8], root_hash: &str) -> (Vec<Docum
                     }
                     probes += 1;
                 }
-                let mut unprobed = document(name.to_owned(), &one);
-                Owner::of(content).append_to(&mut unprobed);
-                documents.push(unprobed);
+                documents.push(Owner::of(content).document(name.to_owned(), &one));
             }
             _ => documents.push(Document {
                 name: name.to_owned(),

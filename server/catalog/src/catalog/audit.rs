@@ -6,7 +6,7 @@ use quorate_proto::v1;
 use quorate_store::Catalog;
 use quorate_types::Error;
 
-use super::{all, check_texts, decode, document, instances, next_name};
+use super::{all, check_texts, document, instances, next_name, numbered};
 use crate::history::{self, Record};
 use crate::holder::Holder;
 
@@ -34,10 +34,7 @@ pub fn audit(catalog: &Catalog) -> Vec<v1::AuditRecord> {
 
 /// The audit records, each with its number, which is never reused.
 pub fn numbered_audit(catalog: &Catalog) -> impl Iterator<Item = (u64, v1::AuditRecord)> {
-    let documents = catalog.under(AUDIT);
-    documents.filter_map(|(name, content)| {
-        Some((name[AUDIT.len()..].parse().ok()?, decode(name, content)?))
-    })
+    numbered(catalog, AUDIT)
 }
 
 /// Rejects an author or a reason that cannot be shown.

@@ -6,7 +6,7 @@ use quorate_server_base::probe;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::{all, audited, decode, document, unchanged};
+use super::{all, audited, decode, deleting, putting, read, unchanged};
 use crate::holder::Owner;
 use crate::pool::{Full, Pool};
 
@@ -34,9 +34,8 @@ pub fn replace_instance(
         let instance = convert::instance(new.instance)?;
         new.instance = Some((&instance).into());
         new.probe.iter().try_for_each(probe::check)?;
-        let mut stored = document(instance_name(&service, &instance.id), &new);
-        owner.append_to(&mut stored);
-        amendment.put.push(stored);
+        let name = instance_name(&service, &instance.id);
+        amendment.put.push(owner.document(name, &new));
         actions.push(format!("{ADD}{} to {service}", instance.id));
     }
     if let Some(old) = old {
@@ -93,10 +92,7 @@ pub fn remove_orphans(
     let action = format!(
         "{REMOVE}{id} from {namespace}/{service}{more}: user {user} was deleted or has lost the register right"
     );
-    let amendment = Amendment {
-        delete: orphans.iter().map(|(_, name)| name.clone()).collect(),
-        ..unchanged(catalog)
-    };
+    let amendment = deleting(catalog, orphans.iter().map(|(_, name)| name.clone()));
     let amendment = audited(catalog, amendment, action.clone(), signature)?;
     Ok(Some((amendment, action)))
 }
@@ -111,19 +107,14 @@ pub fn adoptable_instances(catalog: &Catalog) -> Vec<String> {
 /// Binds those of the [`adoptable_instances`] that still are adoptable.
 pub fn adopt_instances(catalog: &Catalog, names: &[String]) -> Option<Amendment> {
     let put = Vec::from_iter(names.iter().filter_map(|name| adopted(catalog, name)));
-    (!put.is_empty()).then(|| Amendment {
-        put,
-        ..unchanged(catalog)
-    })
+    (!put.is_empty()).then(|| putting(catalog, put))
 }
 
 fn adopted(catalog: &Catalog, name: &str) -> Option<Document> {
     let (content, [namespace, service, _]) = (catalog.get(name)?, parts(name));
     let owner = Owner::of(content).adopted(catalog, (namespace, service))?;
     let instance: v1::PersistentInstance = decode(name, content)?;
-    let mut stored = document(name.to_owned(), &instance);
-    owner.append_to(&mut stored);
-    Some(stored)
+    Some(owner.document(name.to_owned(), &instance))
 }
 
 /// The user of an instance that must go.
@@ -172,8 +163,7 @@ pub fn persistent_instance(
     service: &ServiceKey,
     id: &str,
 ) -> Option<v1::PersistentInstance> {
-    let name = instance_name(service, id);
-    decode(&name, catalog.get(&name)?)
+    read(catalog, &instance_name(service, id))
 }
 
 /// The first `limit` of the `wanted` persistent instances of a namespace, or of one of its services.
@@ -199,7 +189,7 @@ pub fn changed_instances<'a>(
 ) -> impl Iterator<Item = [Option<v1::PersistentInstance>; 2]> {
     let names = now.changed_since(before).into_iter();
     let names = names.filter(|name| name.starts_with(INSTANCES));
-    names.map(move |name| [before, now].map(|catalog| decode(name, catalog.get(name)?)))
+    names.map(move |name| [before, now].map(|catalog| read(catalog, name)))
 }
 
 fn instance_name(service: &ServiceKey, id: &str) -> String {

@@ -4,7 +4,7 @@ use quorate_proto::log::Amendment;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::{decode, document, unchanged};
+use super::{deleting, putting, read};
 use crate::holder::Owner;
 use crate::pool::Pool;
 
@@ -27,8 +27,7 @@ fn key(name: &str) -> Option<ServiceKey> {
 
 /// The settings in JSON, which is field 1 of the document.
 pub fn get(catalog: &Catalog, service: &ServiceKey) -> Option<String> {
-    let name = name(service);
-    decode(&name, catalog.get(&name)?)
+    read(catalog, &name(service))
 }
 
 /// The services that have settings.
@@ -52,15 +51,10 @@ pub fn set(
     json: Option<String>,
     user: &str,
 ) -> Result<Amendment, Error> {
-    let mut amendment = unchanged(catalog);
-    match json {
-        Some(json) => {
-            let mut stored = document(name(service), &json);
-            Owner::named(user).append_to(&mut stored);
-            amendment.put.push(stored);
-        }
-        None => amendment.delete.push(name(service)),
-    }
+    let amendment = match json {
+        Some(json) => putting(catalog, [Owner::named(user).document(name(service), &json)]),
+        None => deleting(catalog, [name(service)]),
+    };
     POOL.check(catalog, &amendment).map_err(|_| {
         let why = format!(
             "service settings limit reached ({} services or {} MiB); delete unused services through Nacos's API",

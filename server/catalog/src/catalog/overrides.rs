@@ -7,7 +7,7 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode, origin};
 
-use super::{all, audited, check_texts, decode, document, next_name, unchanged};
+use super::{all, audited, check_texts, decode, deleting, document, next_name, numbered};
 use crate::holder::Holder;
 use crate::pool::{Full, Pool};
 
@@ -47,17 +47,15 @@ pub(super) fn clear_all(
     catalog: &Catalog,
     target: &v1::OverrideTarget,
 ) -> Result<(Amendment, String), Error> {
-    let amendment = Amendment {
-        delete: override_names(catalog, |old| old.target.as_ref() == Some(target)),
-        ..unchanged(catalog)
-    };
+    let names = override_names(catalog, |old| old.target.as_ref() == Some(target));
     let target = target_text(target);
-    if amendment.delete.is_empty() {
+    if names.is_empty() {
         let why =
             format!("no override has exactly this target: {target}; 'quorate override' lists them");
         return Err(Error::new(ErrorCode::NotFound, why));
     }
-    Ok((amendment, format!("clear overrides: {target}")))
+    let action = format!("clear overrides: {target}");
+    Ok((deleting(catalog, names), action))
 }
 
 fn limit_reached(_: Full) -> Error {
@@ -75,13 +73,7 @@ pub fn overrides(catalog: &Catalog) -> Vec<v1::Override> {
 
 /// The overrides with their numbers, which order them; the oldest first.
 pub fn numbered_overrides(catalog: &Catalog) -> Vec<(u64, v1::Override)> {
-    let numbered = |(name, content): (&str, &[u8])| {
-        Some((
-            name[OVERRIDES.len()..].parse().ok()?,
-            decode(name, content)?,
-        ))
-    };
-    catalog.under(OVERRIDES).filter_map(numbered).collect()
+    numbered(catalog, OVERRIDES).collect()
 }
 
 /// The overrides that an amendment adds and removes.
@@ -121,10 +113,7 @@ pub fn clear_override(
         let why = format!("no override has this effect and exactly this target: {target}; it may have been cleared already");
         Error::new(ErrorCode::NotFound, why)
     })?;
-    let amendment = Amendment {
-        delete: override_names(catalog, |one| one == old),
-        ..unchanged(catalog)
-    };
+    let amendment = deleting(catalog, override_names(catalog, |one| one == old));
     let action = format!("clear {}: {target}", effect_text(old.effect));
     audited(catalog, amendment, action, signature)
 }
@@ -164,19 +153,12 @@ pub fn target_text(target: &v1::OverrideTarget) -> String {
 }
 
 fn parts(target: &v1::OverrideTarget) -> [(&str, &String); 5] {
-    let v1::OverrideTarget {
-        namespace,
-        service,
-        id,
-        host,
-        zone,
-    } = target;
     [
-        ("namespace", namespace),
-        ("service", service),
-        ("instance", id),
-        ("host", host),
-        ("zone", zone),
+        ("namespace", &target.namespace),
+        ("service", &target.service),
+        ("instance", &target.id),
+        ("host", &target.host),
+        ("zone", &target.zone),
     ]
 }
 

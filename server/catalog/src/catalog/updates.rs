@@ -6,7 +6,7 @@ use quorate_proto::v1::AddressUpdate;
 use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
-use super::{decode, document, unchanged};
+use super::{document, putting, read};
 use crate::holder::{Holder, namespace_in};
 use crate::pool::Pool;
 
@@ -40,23 +40,19 @@ pub fn changes(before: Option<&Catalog>, now: &Catalog) -> Vec<[Option<AddressUp
     let names = now.changed_since(before).into_iter();
     names
         .filter(|name| name.starts_with(UPDATES))
-        .map(|name| [before, now].map(|catalog| decode::<AddressUpdate>(name, catalog.get(name)?)))
+        .map(|name| [before, now].map(|catalog| read(catalog, name)))
         .collect()
 }
 
 /// The stored update with the service, address and zone of `like`.
 pub fn get(catalog: &Catalog, like: &AddressUpdate) -> Option<AddressUpdate> {
-    let name = name(like);
-    decode(&name, catalog.get(&name)?)
+    read(catalog, &name(like))
 }
 
 /// # Errors
 /// `ResourceExhausted`.
 pub fn put(catalog: &Catalog, updates: &[AddressUpdate]) -> Result<Amendment, Error> {
-    let amendment = Amendment {
-        put: updates.iter().map(|one| document(name(one), one)).collect(),
-        ..unchanged(catalog)
-    };
+    let amendment = putting(catalog, updates.iter().map(|one| document(name(one), one)));
     POOL.check(catalog, &amendment).map_err(|_| {
         let why = format!(
             "instance update limit reached ({} updates or {} MiB); register the instance with these values instead",

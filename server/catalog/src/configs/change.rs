@@ -38,7 +38,7 @@ pub fn change(
     };
     let action = given.action();
     if given.plan.is_some() && action != Action::Release {
-        return Err(invalid("only a release takes a plan".to_owned()));
+        return Err(invalid("only a release takes a plan"));
     }
     let version = match action {
         Action::Approve => change.approve(),
@@ -55,15 +55,10 @@ pub fn change(
         Action::RequireApproval => change.set_approval(true),
         Action::WaiveApproval => change.set_approval(false),
         Action::Unspecified => Err(invalid(
-            "the request names no action that this server knows".to_owned(),
+            "the request names no action that this server knows",
         )),
     }?;
-    let Change {
-        mut editor,
-        mut document,
-        warnings,
-        ..
-    } = change;
+    let (mut editor, mut document) = (change.editor, change.document);
     match action {
         Action::Purge => editor.purge(key),
         // It has only had gray versions.
@@ -86,13 +81,8 @@ pub fn change(
     let amendment = editor
         .finish()?
         .map(|amendment| audited(catalog, amendment, record, request.signature));
-    Ok((
-        amendment.transpose()?,
-        ConfigDocument {
-            warnings,
-            ..document
-        },
-    ))
+    document.warnings = change.warnings;
+    Ok((amendment.transpose()?, document))
 }
 
 /// Leaves a document only its history. The caller checks that it may, and stores it.
@@ -121,6 +111,11 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
+    /// The number of the current version, or 0.
+    fn current(&self) -> u64 {
+        number(self.document.current.as_ref())
+    }
+
     /// Fails if the request is meant for another version than this one, which has a `role`.
     fn expect(&self, role: &str, actual: u64) -> Result<u64, Error> {
         self.compare(role, self.given.version, actual)
@@ -145,17 +140,14 @@ impl Change<'_> {
             ))
         };
         let draft = self.document.draft.as_ref().ok_or_else(none)?;
-        store::version(
-            &self.editor.after,
-            self.key,
-            self.expect("the draft", draft.number)?,
-        )
+        let number = self.expect("the draft", draft.number)?;
+        store::version(&self.editor.after, self.key, number)
     }
 
     fn approve(&mut self) -> Result<u64, Error> {
         if self.given.version == 0 {
             return Err(invalid(
-                "an approval must name the version that was reviewed".to_owned(),
+                "an approval must name the version that was reviewed",
             ));
         }
         let mut draft = self.draft()?;
@@ -194,7 +186,7 @@ impl Change<'_> {
                 "version {number} of {key} is not approved; have another user run 'quorate config approve {key} {number}'"
             )));
         }
-        let current = number(self.document.current.as_ref());
+        let current = self.current();
         if draft.base != current {
             let why = format!(
                 "the draft of {key} was written for version {}, but {current} is current; merge the newer changes into it, or discard it, and publish it again",
@@ -202,21 +194,12 @@ impl Change<'_> {
             );
             return Err(Error::new(ErrorCode::Conflict, why));
         }
-        self.warnings = check(&self.editor.after, (key, Some(&draft)), self.request)?;
-        self.warnings.extend(was_taken_back(
-            &self.editor.after,
-            key,
-            &self.document,
-            &draft,
-        ));
+        let (catalog, plan) = (&self.editor.after, self.given.plan.as_ref());
+        self.warnings = check(catalog, (key, Some(&draft)), self.request)?;
+        self.warnings
+            .extend(was_taken_back(catalog, key, &self.document, &draft));
         self.document.draft = None;
-        release::start(
-            key,
-            &mut self.document,
-            &draft,
-            (self.given.plan.as_ref(), None),
-            self.request,
-        )?;
+        release::start(key, &mut self.document, &draft, (plan, None), self.request)?;
         Ok(draft.number)
     }
 
@@ -255,7 +238,7 @@ impl Change<'_> {
     fn revert(&mut self) -> Result<u64, Error> {
         let (key, catalog) = (self.key, &self.editor.after);
         release::require_no_release(key, &self.document)?;
-        let current = number(self.document.current.as_ref());
+        let current = self.current();
         self.compare("the current version", self.given.if_current, current)?;
         let wanted = Some(self.given.version).filter(|number| *number > 0);
         let wanted = wanted.or(previous(&self.document)).ok_or_else(|| {
@@ -316,10 +299,7 @@ impl Change<'_> {
     fn delete(&mut self) -> Result<u64, Error> {
         self.require_root("delete")?;
         release::require_no_release(self.key, &self.document)?;
-        let current = self.expect(
-            "the current version",
-            number(self.document.current.as_ref()),
-        )?;
+        let current = self.expect("the current version", self.current())?;
         check(&self.editor.after, (self.key, None), self.request)?;
         if current > 0 {
             self.document.pruned_by = 0;
@@ -337,10 +317,7 @@ impl Change<'_> {
         if !is_required {
             self.require_root("stop requiring approval for")?;
         }
-        self.expect(
-            "the current version",
-            number(self.document.current.as_ref()),
-        )?;
+        self.expect("the current version", self.current())?;
         if is_required && self.document.current.is_some() {
             self.document.pruned_by = 0;
         }

@@ -165,11 +165,7 @@ fn inherited(
     if parent == changed.0 {
         return changed.1.cloned();
     }
-    let document = store::document(catalog, parent)?;
-    let version = candidate(&document)
-        .filter(|_| in_release)
-        .or(document.current.as_ref())?;
-    store::version(catalog, parent, version.number).ok()
+    store::offered(catalog, parent, in_release)
 }
 
 pub(super) fn versions(layers: &Layers) -> impl Iterator<Item = &ConfigVersion> {

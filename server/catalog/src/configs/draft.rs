@@ -37,9 +37,7 @@ pub(super) fn merge_secrets(
             own.insert(name, sealed);
         }
     }
-    (
-        draft.secret_names,
-        draft.body.get_or_insert_default().secrets,
-    ) = own.into_iter().unzip();
+    let body = draft.body.get_or_insert_default();
+    (draft.secret_names, body.secrets) = own.into_iter().unzip();
     Ok(())
 }

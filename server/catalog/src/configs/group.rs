@@ -99,14 +99,8 @@ pub(super) fn begin(
         .into_iter()
         .filter(|part| !part.is_judged())
     {
-        release::transition(
-            &mut part.document,
-            (
-                act(&part.now, Action::PromoteFull, signature)?,
-                Cut::Forward,
-            ),
-            &[],
-        );
+        let promoted = act(&part.now, Action::PromoteFull, signature)?;
+        release::transition(&mut part.document, (promoted, Cut::Forward), &[]);
         preview.put_document(&part.key, &mut part.document);
     }
     settle_deletions(&mut preview, id, Some(signature));
@@ -226,10 +220,8 @@ fn commit(editor: &mut Editor<'_>, mut all: Vec<Part<'_>>, at_ms: u64) -> Result
         .filter(|part| !quorate_rollout::is_active(&part.next));
     let ended = ended.and_then(|part| {
         let author = part.now.started.clone().filter(|_| part.succeeds());
-        Some((
-            group_of(&part.document)?.id,
-            author.map(|author| Signature { at_ms, ..author }),
-        ))
+        let author = author.map(|author| Signature { at_ms, ..author });
+        Some((group_of(&part.document)?.id, author))
     });
     // The unjudged come last, and follow the release that has chosen the most.
     all.sort_by_key(|part| !part.is_judged());

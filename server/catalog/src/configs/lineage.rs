@@ -137,10 +137,8 @@ impl Lineage {
         });
         let parents = heads.flatten().flat_map(|head| &head.inherits);
         let mut documents = HashMap::from_iter(parents.map(|parent| {
-            (
-                parent.clone(),
-                Offer::of(parent, &store::existing(catalog, parent)),
-            )
+            let offer = Offer::of(parent, &store::existing(catalog, parent));
+            (parent.clone(), offer)
         }));
         documents.insert(key.clone(), own);
         let grays = document.into_iter().flat_map(|own| own.grays);
@@ -225,12 +223,8 @@ impl Offer {
         })?;
         let release = active_release(document).and_then(|release| {
             let target = Target::new(release.target.as_ref()).unwrap_or_default();
-            Some((
-                Head::of(key, release.version.as_ref()?),
-                target,
-                release.cut,
-                release.group.is_some(),
-            ))
+            let head = Head::of(key, release.version.as_ref()?);
+            Some((head, target, release.cut, release.group.is_some()))
         });
         Ok(Self {
             current: Head::of(key, current),

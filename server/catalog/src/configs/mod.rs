@@ -34,6 +34,8 @@ use quorate_proto::v1::{ConfigListenerState, ConfigRules, Signature};
 use quorate_server_base::secret_keys::SecretKeys;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
+use crate::invalid;
+
 pub use self::change::change;
 pub use self::group::{Transition, advance, group_of, released_with};
 pub use self::lineage::{Choice, Lineage, bucket};
@@ -61,13 +63,16 @@ pub struct Request<'a> {
 }
 
 impl Request<'_> {
+    fn forced(&self) -> Self {
+        Self {
+            force: true,
+            ..*self
+        }
+    }
+
     fn listeners_of(&self, key: &ServiceKey) -> &[ConfigListenerState] {
         self.listeners.get(key).map_or(&[], Vec::as_slice)
     }
-}
-
-fn invalid(why: String) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }
 
 fn rejected(why: String) -> Error {

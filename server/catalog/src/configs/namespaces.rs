@@ -7,7 +7,7 @@ use quorate_store::kinds::CONFIG_NAMESPACES;
 use quorate_types::{Error, ErrorCode};
 
 use super::{invalid, rejected};
-use crate::catalog::{self, audited};
+use crate::catalog::{self, audited, deleting, putting};
 use crate::holder::Owner;
 use crate::pool::Pool;
 
@@ -52,19 +52,12 @@ pub fn change(
         )));
     }
     let name = format!("{CONFIG_NAMESPACES}{}", given.namespace);
-    let mut amendment = catalog::unchanged(catalog);
-    let verb = match (action, catalog.get(&name)) {
+    let (amendment, verb) = match (action, catalog.get(&name)) {
         (NamespaceAction::Create, Some(_)) | (NamespaceAction::Delete, None) => return Ok(None),
-        (NamespaceAction::Delete, Some(_)) => {
-            amendment.delete.push(name.clone());
-            "delete"
-        }
+        (NamespaceAction::Delete, Some(_)) => (deleting(catalog, [name]), "delete"),
         (_, old) => {
             let owner = old.map_or_else(|| Owner::named(&signature.user), Owner::of);
-            let mut document = catalog::document(name.clone(), given);
-            owner.append_to(&mut document);
-            amendment.put.push(document);
-            "describe"
+            (putting(catalog, [owner.document(name, given)]), "describe")
         }
     };
     if NAMESPACES.check(catalog, &amendment).is_err() {

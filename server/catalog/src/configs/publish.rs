@@ -44,7 +44,7 @@ pub fn publish(
     }
     if given.plan.is_some() && given.draft {
         return Err(invalid(
-            "a draft has no steps; give them to 'quorate config release'".to_owned(),
+            "a draft has no steps; give them to 'quorate config release'",
         ));
     }
     let mut editor = Editor::new(catalog, &request.signature.user)?;
@@ -109,11 +109,8 @@ pub fn publish(
         let current =
             store::version(catalog, key, number(before.current.as_ref())).unwrap_or_default();
         if current.number != version.number {
-            change.diff = diff(
-                key,
-                [(catalog, &current), (&editor.after, &version)],
-                request.require,
-            );
+            let versions = [(catalog, &current), (&editor.after, &version)];
+            change.diff = diff(key, versions, request.require);
         }
     }
     let changes = changes.into_iter().map(|(change, _)| change).collect();
@@ -170,9 +167,7 @@ fn add(
         .and_then(|one| one.gray.as_ref())
     {
         if given.draft || given.plan.is_some() {
-            return Err(invalid(
-                "a gray version is no draft, and has no steps".to_owned(),
-            ));
+            return Err(invalid("a gray version is no draft, and has no steps"));
         }
         return gray::publish(editor, (key, document), (publication, rule), request);
     }
@@ -225,10 +220,8 @@ fn add(
     {
         let is_candidate = edited.is_some_and(|old| is_identical(old, &version));
         let is_several = given.is_directory || given.documents.len() > 1;
-        let is_as_asked = match &given.plan {
-            Some(plan) => release::follows(key, &document, plan),
-            None => false,
-        };
+        let plan = given.plan.as_ref();
+        let is_as_asked = plan.is_some_and(|plan| release::follows(key, &document, plan));
         if is_candidate && (is_as_asked || given.awaits_release || is_several) {
             change.warnings.extend((!is_as_asked).then(|| {
                 format!("version {releasing} has this content, and keeps the steps of its release")
@@ -337,19 +330,11 @@ fn add(
                 .filter(|_| has_steps)
                 .map(|reason| format!("version {} {fate}, because {reason}", version.number)),
         );
-        release::start(
-            key,
-            &mut document,
-            &version,
-            (
-                given
-                    .plan
-                    .as_ref()
-                    .filter(|_| !is_unheard || group.is_some()),
-                group,
-            ),
-            request,
-        )?;
+        let plan = given
+            .plan
+            .as_ref()
+            .filter(|_| !is_unheard || group.is_some());
+        release::start(key, &mut document, &version, (plan, group), request)?;
     }
     editor.put_document(key, &mut document);
     Ok(ConfigChange {
@@ -454,13 +439,8 @@ pub(super) fn next_version(
     }
     let kept = BTreeMap::from_iter(old.secret_names.iter().zip(body.secrets));
     let secrets = names.iter().map(|(name, missing)| {
-        let sealed = seal(
-            key,
-            name,
-            publication.secrets.get(name),
-            kept.get(name),
-            request,
-        )?;
+        let given = publication.secrets.get(name);
+        let sealed = seal(key, name, given, kept.get(name), request)?;
         sealed.ok_or_else(|| located(missing.clone()))
     });
     let secrets = secrets.collect::<Result<Vec<_>, Error>>()?;

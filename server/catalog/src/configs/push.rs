@@ -173,15 +173,7 @@ pub(super) fn prune(
             ..ChangeConfigRequest::default()
         };
         // Only for its checks.
-        change(
-            &editor.after,
-            &key,
-            &alone,
-            &Request {
-                force: true,
-                ..*request
-            },
-        )?;
+        change(&editor.after, &key, &alone, &request.forced())?;
         let mut document = store::existing(&editor.after, &key)?;
         if document.pruned_by == 0 {
             document.pruned_by = id;

@@ -58,10 +58,7 @@ pub(super) fn next(
     let edit =
         |old: &ConfigVersion| next_version(key, old, &publication, given.is_directory, request);
     // The caller checks the heirs, once the request's other documents are in place.
-    let alone = Request {
-        force: true,
-        ..*request
-    };
+    let alone = request.forced();
     let valid = |old: &ConfigVersion| {
         let version = edit(old)?;
         check(catalog, (key, Some(&version)), &alone).map(|_| version)

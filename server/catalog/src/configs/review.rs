@@ -16,11 +16,7 @@ use super::store;
 fn parents(catalog: &Catalog, version: &ConfigVersion, newest: bool) -> Option<Vec<ConfigVersion>> {
     let parent = |key| {
         let key = convert::service_key(Some(key)).ok()?;
-        let document = store::document(catalog, &key)?;
-        let head = candidate(&document)
-            .filter(|_| newest)
-            .or(document.current.as_ref())?;
-        store::version(catalog, &key, head.number).ok()
+        store::offered(catalog, &key, newest)
     };
     version.inherits.iter().map(parent).collect()
 }

@@ -48,21 +48,18 @@ fn version_name(key: &ServiceKey, number: u64) -> String {
 
 /// A document's record, even if the document is deleted.
 pub fn document(catalog: &Catalog, key: &ServiceKey) -> Option<ConfigDocument> {
-    let name = name(key);
-    decode(&name, catalog.get(&name)?)
+    catalog::read(catalog, &name(key))
 }
 
 /// # Errors
 /// `NotFound`.
 pub fn existing(catalog: &Catalog, key: &ServiceKey) -> Result<ConfigDocument, Error> {
-    document(catalog, key).ok_or_else(|| missing(key))
-}
-
-pub(super) fn missing(key: &ServiceKey) -> Error {
-    let why = format!(
-        "there is no document {key}; check its namespace with 'quorate config list', or publish it"
-    );
-    Error::new(ErrorCode::NotFound, why)
+    document(catalog, key).ok_or_else(|| {
+        let why = format!(
+            "there is no document {key}; check its namespace with 'quorate config list', or publish it"
+        );
+        Error::new(ErrorCode::NotFound, why)
+    })
 }
 
 /// All document records, sorted by namespace and name.
@@ -87,16 +84,23 @@ pub fn changed(before: &Catalog, now: &Catalog) -> Vec<ServiceKey> {
 /// # Errors
 /// `NotFound`.
 pub fn version(catalog: &Catalog, key: &ServiceKey, number: u64) -> Result<ConfigVersion, Error> {
-    let name = version_name(key, number);
-    catalog
-        .get(&name)
-        .and_then(|content| decode(&name, content))
-        .ok_or_else(|| {
-            let why = format!(
-                "{key} has no version {number}; 'quorate config versions' lists those that are kept"
-            );
-            Error::new(ErrorCode::NotFound, why)
-        })
+    catalog::read(catalog, &version_name(key, number)).ok_or_else(|| {
+        let why = format!(
+            "{key} has no version {number}; 'quorate config versions' lists those that are kept"
+        );
+        Error::new(ErrorCode::NotFound, why)
+    })
+}
+
+/// What a parent gives its heirs: its current version, or with `in_release` the one that it releases, if any.
+pub(super) fn offered(
+    catalog: &Catalog,
+    key: &ServiceKey,
+    in_release: bool,
+) -> Option<ConfigVersion> {
+    let document = document(catalog, key)?;
+    let released = candidate(&document).filter(|_| in_release);
+    version(catalog, key, released.or(document.current.as_ref())?.number).ok()
 }
 
 /// A document's versions without their bodies, newest first.
@@ -148,9 +152,7 @@ impl<'a> Editor<'a> {
             .after
             .get(&name)
             .map_or_else(|| self.owner.clone(), Owner::of);
-        let mut document = catalog::document(name, content);
-        owner.append_to(&mut document);
-        self.apply(vec![document], Vec::new());
+        self.apply(vec![owner.document(name, content)], Vec::new());
     }
 
     pub(super) fn put_version(&mut self, key: &ServiceKey, version: &ConfigVersion) {

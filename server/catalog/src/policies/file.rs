@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_policy::{Document, Problem, Scope};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
+
+use crate::invalid;
 
 /// Maximum size of a policy file. A change holds its documents twice, and those that it replaces. It must fit into one
 /// log entry.
@@ -31,7 +33,6 @@ pub fn read(
     namespace: &str,
     stored_defaults: impl Fn(&str) -> Option<Document>,
 ) -> Result<Vec<Source>, Error> {
-    let invalid = |why: String| Error::new(ErrorCode::InvalidArgument, why);
     if text.len() > MAX_FILE_BYTES {
         let max = MAX_FILE_BYTES >> 10;
         return Err(invalid(format!(
@@ -50,7 +51,7 @@ pub fn read(
     let pieces = pieces(&text);
     if pieces.is_empty() {
         let why = "the file has no policy document; a document begins with 'service: NAME'";
-        return Err(invalid(why.to_owned()));
+        return Err(invalid(why));
     }
     if pieces.len() > MAX_DOCUMENTS {
         let why = format!("the file has more than {MAX_DOCUMENTS} documents; split it");
@@ -118,7 +119,7 @@ pub(super) fn rejection(problems: &[String]) -> Error {
             problems.len() - lines.len()
         ));
     }
-    Error::new(ErrorCode::InvalidArgument, lines.join("\n"))
+    invalid(lines.join("\n"))
 }
 
 /// An editor's line endings and byte order mark are no change of a document.

@@ -18,7 +18,7 @@ use quorate_store::Catalog;
 use quorate_types::{Error, ErrorCode};
 
 use super::{key_of, scope_of};
-use crate::catalog::{decode, document};
+use crate::catalog::{decode, document, read, unchanged};
 use crate::history::{self, Record};
 use crate::holder::{Holder, namespace_in};
 use crate::pool::{Pool, usage_after};
@@ -111,7 +111,7 @@ pub fn list<'a>(
         }
     }
     let all = names.into_values().filter_map(|name| read(catalog, &name));
-    all.filter(move |one| with_deleted || !one.deleted)
+    all.filter(move |one: &PolicyRevision| with_deleted || !one.deleted)
 }
 
 /// The services and namespaces that have a document or a split.
@@ -167,10 +167,7 @@ pub(super) fn write(
     catalog: &Catalog,
     records: &BTreeMap<Scope, PolicyRevision>,
 ) -> Result<Amendment, Error> {
-    let mut amendment = Amendment {
-        version: catalog.version(),
-        ..Amendment::default()
-    };
+    let mut amendment = unchanged(catalog);
     let (mut revision, mut changed_at_ms) = clock(catalog);
     let mut touched = BTreeMap::new();
     for (scope, record) in records {
@@ -368,10 +365,6 @@ fn trim_deleted(catalog: &Catalog, amendment: &mut Amendment) {
         holder.is_root(catalog.auth())
     });
     amendment.delete.extend(evicted);
-}
-
-fn read(catalog: &Catalog, name: &str) -> Option<PolicyRevision> {
-    decode(name, catalog.get(name)?)
 }
 
 /// A service's key as `NAMESPACE NAME`, which is unambiguous because names contain no spaces.

@@ -11,7 +11,7 @@ use quorate_store::{Catalog, prefix_end};
 use quorate_types::DEFAULT_NAMESPACE;
 
 use crate::catalog::INSTANCES;
-use crate::holder::Owner;
+use crate::holder::{Owner, namespace_in};
 
 /// Ranges in ascending order that do not overlap, spelled as in requests.
 #[derive(Debug, Default)]
@@ -191,9 +191,8 @@ pub fn added_instance<'a>(
     let mut put = amendment.put.iter();
     let new =
         put.find(|one| one.name.starts_with(INSTANCES) && catalog.get(&one.name).is_none())?;
-    let namespace = namespace_of_instance(&new.name);
-    let replaces =
-        |old: &String| old.starts_with(INSTANCES) && namespace_of_instance(old) == namespace;
+    let namespace = namespace_in(&new.name);
+    let replaces = |old: &String| old.starts_with(INSTANCES) && namespace_in(old) == namespace;
     (!amendment.delete.iter().any(replaces)).then(|| (Owner::of(&new.content).user, namespace))
 }
 
@@ -207,11 +206,4 @@ pub fn persistent_instances(catalog: &Catalog, subject: &Subject) -> usize {
                 .count()
         }
     }
-}
-
-fn namespace_of_instance(name: &str) -> &str {
-    name[INSTANCES.len()..]
-        .split(' ')
-        .next()
-        .unwrap_or_default()
 }
