@@ -1,6 +1,5 @@
 //! The conditions on scheduled backups.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use quorate_proto::v1::BackupReport;
@@ -70,13 +69,8 @@ impl Backups {
             .then(|| "no backup has been stored for twice --backup-interval".to_owned());
         let finding = |(name, summary): (&'static str, Option<String>)| {
             let unknown = (!self.is_known).then_some(Condition::Unknown);
-            Some(Finding {
-                name,
-                service: None,
-                condition: summary.map(Condition::Holds).or(unknown)?,
-                pending: None,
-                labels: BTreeMap::new(),
-            })
+            let condition = summary.map(Condition::Holds).or(unknown)?;
+            Some(Finding::of_cluster(name, condition))
         };
         NAMES
             .into_iter()

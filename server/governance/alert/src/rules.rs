@@ -64,6 +64,19 @@ pub enum Condition {
     Unknown,
 }
 
+impl Finding {
+    /// A finding that concerns the whole cluster.
+    pub(crate) fn of_cluster(name: &'static str, condition: Condition) -> Self {
+        Self {
+            name,
+            service: None,
+            condition,
+            pending: None,
+            labels: BTreeMap::new(),
+        }
+    }
+}
+
 fn finding(
     name: &'static str,
     service: &ServiceKey,
@@ -87,13 +100,9 @@ pub fn instances(
     capacity: Option<&v1::ServiceCapacity>,
 ) -> Option<Finding> {
     let min = rules.min_healthy.filter(|min| *min > 0)?;
+    let found = |condition| Some(finding(TOO_FEW_INSTANCES, service, rules, condition));
     let Some(capacity) = capacity else {
-        return Some(finding(
-            TOO_FEW_INSTANCES,
-            service,
-            rules,
-            Condition::Unknown,
-        ));
+        return found(Condition::Unknown);
     };
     let callable = capacity.callable;
     if callable >= min && capacity.gaps.iter().all(|gap| gap.callable > 0) {
@@ -111,12 +120,7 @@ pub fn instances(
         (_, 0) => count,
         (_, unrouted) => format!("{count}; no route reaches the other {unrouted}"),
     };
-    Some(finding(
-        TOO_FEW_INSTANCES,
-        service,
-        rules,
-        Condition::Holds(summary),
-    ))
+    found(Condition::Holds(summary))
 }
 
 /// `error_rate`, `success_rate`, `refusal_rate` and `latency`. Too few calls are no fault, unless calls `may_be_missing` from the total.
@@ -222,13 +226,9 @@ pub fn release(document: &ServiceKey, rollout: &v1::Rollout) -> Option<Finding> 
         rollout.number
     );
     Some(Finding {
+        service: Some(document.into()),
         pending,
-        ..finding(
-            name,
-            document,
-            &Alerts::default(),
-            Condition::Holds(summary),
-        )
+        ..Finding::of_cluster(name, Condition::Holds(summary))
     })
 }
 
@@ -246,15 +246,10 @@ pub fn eviction_budget(nodes: &[v1::NodeSighting]) -> Option<Finding> {
         .map(|node| node.suspects)
         .max()
         .filter(|most| *most > 0)?;
-    Some(Finding {
-        name: EVICTION_BUDGET,
-        service: None,
-        condition: Condition::Holds(format!(
-            "the eviction budget is exhausted; expired instances that are kept: at least {most}"
-        )),
-        pending: None,
-        labels: BTreeMap::new(),
-    })
+    let condition = Condition::Holds(format!(
+        "the eviction budget is exhausted; expired instances that are kept: at least {most}"
+    ));
+    Some(Finding::of_cluster(EVICTION_BUDGET, condition))
 }
 
 /// With at most two decimals.

@@ -123,11 +123,8 @@ impl Servers {
                 _ => Condition::Unknown,
             };
             Some(Finding {
-                name,
-                service: None,
-                condition,
                 pending: Some(pending),
-                labels: BTreeMap::new(),
+                ..Finding::of_cluster(name, condition)
             })
         };
         // The last report of a member that is down would name credentials that have been renewed since.
@@ -135,13 +132,8 @@ impl Servers {
         let risks = outlook::risks(running.map(|(id, one)| (*id, one.name.as_str(), &one.report)));
         let ahead = outlook::NAMES.into_iter().filter_map(|name| {
             let holds = outlook::summary(name, &risks).map(Condition::Holds);
-            Some(Finding {
-                name,
-                service: None,
-                condition: holds.or((!is_known).then_some(Condition::Unknown))?,
-                pending: None,
-                labels: BTreeMap::new(),
-            })
+            let condition = holds.or((!is_known).then_some(Condition::Unknown))?;
+            Some(Finding::of_cluster(name, condition))
         });
         RULES.into_iter().filter_map(check).chain(ahead).collect()
     }
@@ -206,10 +198,8 @@ impl Server {
         let (seconds, first, last) = self.window()?;
         let cores = Some(last.cpu_limit_cores).filter(|cores| *cores > 0.0)?;
         let used = (last.cpu_seconds - first.cpu_seconds) / seconds / cores;
-        Some((
-            used / MAX_USE,
-            format!("it uses {:.0}% of {cores} CPU cores", used * 100.0),
-        ))
+        let text = format!("it uses {:.0}% of {cores} CPU cores", used * 100.0);
+        Some((used / MAX_USE, text))
     }
 
     fn latency(&self) -> Option<(f64, String)> {
@@ -219,10 +209,8 @@ impl Server {
             .checked_sub(first.commits)
             .filter(|commits| *commits > 0)?;
         let mean = (last.commit_seconds - first.commit_seconds) / commits as f64;
-        Some((
-            mean / MAX_COMMIT_SECONDS,
-            format!("its commits take {:.0} ms on average", mean * 1e3),
-        ))
+        let text = format!("its commits take {:.0} ms on average", mean * 1e3);
+        Some((mean / MAX_COMMIT_SECONDS, text))
     }
 }
 

@@ -111,13 +111,9 @@ impl Tracker {
                     if summary != alert.summary =>
                 {
                     let age = self.outdated.age(identity, Duration::ZERO, now);
-                    updated.push((
-                        age,
-                        v1::Alert {
-                            summary,
-                            ..alert.clone()
-                        },
-                    ));
+                    let mut alert = alert.clone();
+                    alert.summary = summary;
+                    updated.push((age, alert));
                 }
                 _ => {}
             }

@@ -36,14 +36,9 @@ pub fn start(
         ))
     })?;
     // A service has one split, so the new one would silently undo the previous result.
-    if let Some(Rollout {
-        percent: Some(percent),
-        plan: Some(old),
-        ..
-    }) = previous
-    {
+    if let Some((percent, old)) = previous.and_then(|one| one.percent.zip(one.plan.as_ref())) {
         let first = settings.steps.first().copied().map_or(0, u32::from);
-        if (&old.route, &old.subset) != (&settings.route, &settings.subset) || first < *percent {
+        if (&old.route, &old.subset) != (&settings.route, &settings.subset) || first < percent {
             return Err(rejected(format!(
                 "the previous rollout of {service} still gives {percent}% of route {} to {}; first write that result \
                  into the policy's subsets or weights, or use the policy's own weights again ('quorate policy apply --force')",
@@ -85,12 +80,8 @@ pub(crate) fn begin(
         started: Some(signature.clone()),
         ..Rollout::default()
     };
-    go_to(
-        &mut rollout,
-        (0, false),
-        by("started", signature),
-        signature.at_ms,
-    );
+    let reason = by("started", signature);
+    go_to(&mut rollout, (0, false), reason, signature.at_ms);
     rollout
 }
 

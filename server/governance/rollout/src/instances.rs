@@ -111,11 +111,8 @@ impl History {
         }
         // Only the leader's look has a history.
         if !self.tracks.is_empty() {
-            checks.note(
-                EXITS,
-                State::Passed,
-                "no instance of the canary keeps restarting",
-            );
+            let detail = "no instance of the canary keeps restarting";
+            checks.note(EXITS, State::Passed, detail);
         }
         // A short downtime counts when it repeats, and a restart when it is not the first, which may be a deployment.
         let downs: fn(&Track) -> u64 = |one| {
@@ -138,11 +135,8 @@ impl History {
                 _ => continue,
             };
             let (own, others) = (times(canary.count), times(stable.count));
-            checks.note(
-                name,
-                state,
-                format!("instances of the canary {verb} {own}, and stable's {others}"),
-            );
+            let why = format!("instances of the canary {verb} {own}, and stable's {others}");
+            checks.note(name, state, why);
         }
     }
 }

@@ -191,27 +191,24 @@ impl Comparison {
             .fold(Sides::default(), |sum, one| sum.plus(*one));
         let has_both = |one: &&Sides| one.canary.calls > 0 && one.stable.calls > 0;
         let compared: f64 = callers.iter().filter(has_both).map(Sides::calls).sum();
-        callers.iter().fold(
-            Self {
-                all,
-                ..Self::default()
-            },
-            |sum, one| {
-                // Callers differ in their own error rates, so each is compared with itself where it can be. A sticky
-                // split may keep one on the canary alone; its comparison with the others is weaker, and always capped.
-                let is_one_sided = one.stable.calls == 0;
-                let stable = if is_one_sided { all.stable } else { one.stable };
-                let sides = Sides { stable, ..*one };
-                // Every kind of bad call has the same tolerance.
-                let own = score(&sides).min(if sides.differ() { f64::MAX } else { 0.0 });
-                let is_capped = is_one_sided || one.calls() * 2.0 < compared;
-                let cap = if is_capped { CALLER_CAP } else { f64::MAX };
-                Self {
-                    all,
-                    total: sum.total + own.clamp(-cap, cap),
-                    highest: sum.highest.max(own),
-                }
-            },
-        )
+        let (mut total, mut highest) = (0.0, 0.0_f64);
+        for one in callers {
+            // Callers differ in their own error rates, so each is compared with itself where it can be. A sticky
+            // split may keep one on the canary alone; its comparison with the others is weaker, and always capped.
+            let is_one_sided = one.stable.calls == 0;
+            let stable = if is_one_sided { all.stable } else { one.stable };
+            let sides = Sides { stable, ..*one };
+            // Every kind of bad call has the same tolerance.
+            let own = score(&sides).min(if sides.differ() { f64::MAX } else { 0.0 });
+            let is_capped = is_one_sided || one.calls() * 2.0 < compared;
+            let cap = if is_capped { CALLER_CAP } else { f64::MAX };
+            total += own.clamp(-cap, cap);
+            highest = highest.max(own);
+        }
+        Self {
+            all,
+            total,
+            highest,
+        }
     }
 }

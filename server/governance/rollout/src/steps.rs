@@ -74,22 +74,15 @@ pub fn is_active(rollout: &Rollout) -> bool {
 
 /// Judges an active rollout. `now_ms` is the Unix time for its history, and decides nothing.
 pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcome {
-    let Observation {
-        policy,
-        statistics,
-        has_dropped,
-        targets,
-        elapsed,
-        looking_ms,
-        history,
-    } = observation;
+    let (policy, statistics) = (&observation.policy, &observation.statistics);
+    let (targets, elapsed) = (&observation.targets, &observation.elapsed);
     let plan = rollout.plan.clone().unwrap_or_default();
     let instances = targets.instances.as_deref().unwrap_or_default();
     let served = served(&plan, statistics, instances);
     let evidence = Evidence::of(&plan, policy, served.as_ref().unwrap_or(statistics));
     let doubt = match targets.canary {
         Side::Up => verdict::doubt(&plan, rollout.percent(), &evidence)
-            .or_else(|| verdict::collapse(&evidence).filter(|_| *has_dropped)),
+            .or_else(|| verdict::collapse(&evidence).filter(|_| observation.has_dropped)),
         _ => Some(no_instance(&plan)),
     };
     let doubt = doubt.map(|doubt| match statistics.untrusted_calls {
@@ -113,19 +106,13 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
         (None, Some(doubt)) => checks.note(SERVED_CALLS, State::Pending, doubt),
         (None, None) => checks.note(SERVED_CALLS, State::Passed, &proof),
     }
-    history.judge(instances, &mut checks);
+    observation.history.judge(instances, &mut checks);
     if plan.slow_micros == 0 && plan.bounds.iter().all(|bound| bound.latency_micros == 0) {
-        checks.note(
-            LATENCY,
-            State::NotChecked,
-            "the plan has neither slow nor max_latency",
-        );
+        let why = "the plan has neither slow nor max_latency";
+        checks.note(LATENCY, State::NotChecked, why);
     }
-    checks.note(
-        MADE_CALLS,
-        State::NotChecked,
-        "calls are reported by the caller's name, which both sides share",
-    );
+    let why = "calls are reported by the caller's name, which both sides share";
+    checks.note(MADE_CALLS, State::NotChecked, why);
     let findings = Findings {
         evidence: evidence.summary(),
         checks,
@@ -136,7 +123,7 @@ pub fn look(rollout: &Rollout, observation: &Observation, now_ms: u64) -> Outcom
             side => side.clone(),
         },
     };
-    decide(rollout, findings, elapsed, *looking_ms, now_ms)
+    decide(rollout, findings, elapsed, observation.looking_ms, now_ms)
 }
 
 /// The findings of one evaluation.

@@ -126,18 +126,13 @@ impl Evidence {
             }
             self.holders.insert(key.clone(), holder);
             let records = self.services.entry(key).or_default();
-            for InstanceEvidence {
-                id,
-                calls,
-                errors,
-                witnesses,
-            } in evidence.instances
-            {
-                let record = records.entry(Some(id), MAX_INSTANCES, room);
+            for instance in evidence.instances {
+                let (calls, errors) = (instance.calls, instance.errors);
+                let record = records.entry(Some(instance.id), MAX_INSTANCES, room);
                 for window in &mut record.windows {
                     window.add(Tally { calls, errors });
                 }
-                for client in witnesses {
+                for client in instance.witnesses {
                     record.witnesses.retain(|(known, _)| *known != client);
                     record.witnesses.insert(0, (client, 0));
                     record.witnesses.truncate(MAX_WITNESSES);

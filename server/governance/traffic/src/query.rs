@@ -149,12 +149,8 @@ impl Query {
     #[must_use]
     pub fn by_instance(mut self) -> Self {
         let wire = &mut self.wire;
-        (
-            wire.by_caller,
-            wire.by_route,
-            wire.by_subset,
-            wire.by_instance,
-        ) = (false, false, false, true);
+        (wire.by_caller, wire.by_route, wire.by_subset) = (false, false, false);
+        wire.by_instance = true;
         self
     }
 
@@ -359,12 +355,8 @@ impl Selection {
             let text =
                 |is_grouped: bool, text: String| if is_grouped { text } else { String::new() };
             let (route, subset) = (text(query.by_route, route), text(query.by_subset, subset));
-            (
-                caller.filter(|_| query.by_caller),
-                route,
-                subset,
-                String::new(),
-            )
+            let caller = caller.filter(|_| query.by_caller);
+            (caller, route, subset, String::new())
         };
         let is_total = !(query.by_caller || query.by_route || query.by_subset);
         // Providers and subscriptions know neither routes nor subsets.
@@ -389,11 +381,8 @@ impl Selection {
                 let counts = one.counts.unwrap_or_default();
                 all_served.add(&counts);
                 if query.served {
-                    let row = served.entry(
-                        Some(one.id).filter(|id| !id.is_empty()),
-                        MAX_INSTANCES,
-                        &mut room,
-                    );
+                    let id = Some(one.id).filter(|id| !id.is_empty());
+                    let row = served.entry(id, MAX_INSTANCES, &mut room);
                     row.counts.get_or_insert_default().add(&counts);
                     row.series.extend(
                         query

@@ -16,7 +16,7 @@ use crate::counts::Counts;
 use crate::name::service_key;
 use crate::remote::RemoteCalls;
 pub use crate::shares::Shares;
-use crate::shares::{Reconciled, reconcile};
+use crate::shares::reconcile;
 use crate::success;
 pub use crate::verdict::{CallProblem, FAILING_RATIO};
 use crate::verdict::{Verdict, judge};
@@ -137,7 +137,7 @@ pub struct Trace {
 }
 
 /// Rate, errors, refusals and latency.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
 #[schema(as = TrafficFigures)]
 pub struct Figures {
     /// Attempts of every outcome.
@@ -462,10 +462,8 @@ fn with_served(mut rows: Vec<v1::TrafficRow>, served: Vec<v1::TrafficRow>) -> Ve
 /// A row's refused calls, and the calls that they are a part of; 0 if that number is unknown.
 #[must_use]
 pub fn refused_of_offered(row: &v1::TrafficRow) -> (u64, u64) {
-    let Reconciled {
-        refused, offered, ..
-    } = reconcile(row);
-    (refused, offered)
+    let calls = reconcile(row);
+    (calls.refused, calls.offered)
 }
 
 fn trace(wire: &v1::TraceSample, template: &str) -> Trace {
@@ -488,12 +486,8 @@ fn row(
     (from_ms, to_ms): (u64, u64),
     trace_url: &str,
 ) -> Row {
-    let Reconciled {
-        refused,
-        offered,
-        shares,
-        ..
-    } = reconcile(&wire);
+    let reconciled = reconcile(&wire);
+    let (refused, offered) = (reconciled.refused, reconciled.offered);
     let now = success::of_row(&wire);
     let dropped_from = success::dropped_from(&wire);
     let counts = wire.counts.unwrap_or_default();
@@ -521,7 +515,7 @@ fn row(
             refused,
             refusal_rate: rate(refused, from_ms, to_ms),
             refusal_ratio,
-            shares,
+            shares: reconciled.shares,
             mean_ms: millis(counts.mean()),
             p50_ms: millis(counts.quantile(0.5)),
             p90_ms: millis(counts.quantile(0.9)),
@@ -559,19 +553,14 @@ fn point(wire: v1::TrafficPoint) -> Point {
             rate: rate(wire.calls, wire.from_ms, wire.to_ms),
             errors: wire.errors,
             // A point does not count cancelled calls apart.
-            error_ratio: None,
             success_ratio: wire.success.and_then(success::share),
-            success_dropped_from: None,
-            problem: None,
-            has_other_losses: false,
             refused: wire.refused,
             refusal_rate: rate(wire.refused, wire.from_ms, wire.to_ms),
-            refusal_ratio: None,
-            shares: Shares::default(),
             mean_ms: millis(wire.mean_us),
             p50_ms: millis(wire.p50_us),
             p90_ms: millis(wire.p90_us),
             p99_ms: millis(wire.p99_us),
+            ..Figures::default()
         },
     }
 }

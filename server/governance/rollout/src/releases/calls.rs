@@ -22,19 +22,13 @@ pub(super) fn judge(step: &Step<'_>, checks: &mut Checks) -> (RolloutEvidence, S
         let mut sources = subject.sources.iter();
         subject.points().next().is_some() && sources.any(|source| source.group != Group::Other)
     });
-    for (check, why) in [
-        (
-            SERVED_CALLS,
-            "neither a caller nor middleware has reported calls to the chosen listeners' instances",
-        ),
-        (LATENCY, "no caller has reported latencies"),
-        (
-            MADE_CALLS,
-            "no chosen listener has reported calls of its own",
-        ),
-    ] {
-        checks.note(check, State::NotChecked, why);
-    }
+    let why =
+        "neither a caller nor middleware has reported calls to the chosen listeners' instances";
+    checks.note(SERVED_CALLS, State::NotChecked, why);
+    let why = "no caller has reported latencies";
+    checks.note(LATENCY, State::NotChecked, why);
+    let why = "no chosen listener has reported calls of its own";
+    checks.note(MADE_CALLS, State::NotChecked, why);
     // Each further comparison is a further chance of a wrong rollback.
     let threshold = ROLLBACK_SCORE + ((MEASURES * subjects.len()) as f64).ln();
     let (mut served, mut made) = (Vec::new(), Vec::new());

@@ -66,11 +66,8 @@ pub fn begin_release(
 ) {
     let percent = rollout.percent.filter(|_| !is_targeted);
     release.rollout = Some(rollout);
-    choose(
-        release,
-        percent.map(|percent| share(percent, listeners)),
-        listeners,
-    );
+    let wanted = percent.map(|percent| share(percent, listeners));
+    choose(release, wanted, listeners);
 }
 
 /// Gives an active release its next state. `listeners` are needed unless it pauses or ends.
