@@ -39,15 +39,6 @@ pub fn mistake(format: ConfigFormat, content: &str, rules: ConfigRules) -> Optio
 
 /// Parses one YAML document into a JSON value.
 pub fn yaml_value(content: &str) -> Option<Value> {
-    serde_json::to_value(parse(yaml(content)).ok()?.first()?).ok()
-}
-
-fn yaml(content: &str) -> Text<'_> {
-    Text {
-        content,
-        format: ConfigFormat::Yaml,
-        rules: ConfigRules::OneParser,
-        layer: 0,
-        is_limited: true,
-    }
+    let text = Text::new(content, ConfigFormat::Yaml, ConfigRules::OneParser);
+    serde_json::to_value(parse(text).ok()?.first()?).ok()
 }

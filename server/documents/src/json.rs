@@ -190,19 +190,12 @@ struct Listener {
 }
 
 impl From<v1::Signature> for Author {
-    fn from(
-        v1::Signature {
-            by,
-            why,
-            at_ms,
-            user,
-        }: v1::Signature,
-    ) -> Self {
+    fn from(signature: v1::Signature) -> Self {
         Self {
-            at_ms,
-            user,
-            by,
-            why,
+            at_ms: signature.at_ms,
+            user: signature.user,
+            by: signature.by,
+            why: signature.why,
         }
     }
 }
@@ -265,14 +258,12 @@ impl From<v1::GetConfigResponse> for Source {
             response.document.unwrap_or_default(),
             response.version.unwrap_or_default(),
         );
-        let v1::ConfigBody {
-            content, schema, ..
-        } = version.body.take().unwrap_or_default();
+        let body = version.body.take().unwrap_or_default();
         Self {
             version: Version::of(&document, &version),
             document: document.into(),
-            content,
-            schema,
+            content: body.content,
+            schema: body.schema,
         }
     }
 }

@@ -48,12 +48,8 @@ pub(crate) fn render(format: ConfigFormat, tree: &Node) -> String {
         (ConfigFormat::Properties, Kind::Map(map)) => {
             for (key, value) in map {
                 if let Kind::Scalar(value) = &value.kind {
-                    let _ = writeln!(
-                        out,
-                        "{}={}",
-                        property(key, true),
-                        property(&value.text, false)
-                    );
+                    let (key, value) = (property(key, true), property(&value.text, false));
+                    let _ = writeln!(out, "{key}={value}");
                 }
             }
         }

@@ -21,14 +21,10 @@ impl Target {
     /// # Errors
     /// `InvalidArgument`.
     pub fn new(target: Option<&ConfigTarget>) -> Result<Self, Error> {
-        let Some(ConfigTarget {
-            selector,
-            addresses,
-        }) = target
-        else {
+        let Some(target) = target else {
             return Ok(Self::default());
         };
-        let selector: Selector = selector.parse()?;
+        let (selector, addresses) = (target.selector.parse::<Selector>()?, &target.addresses);
         let why = if selector.subset.is_some() || selector.consumer.is_some() {
             "a release selects by zone=, version= and metadata.KEY=; for a share of the listeners, give steps".to_owned()
         } else if addresses.len() > MAX_ADDRESSES || addresses.iter().any(|one| one.len() > 300) {

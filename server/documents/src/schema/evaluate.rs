@@ -258,13 +258,7 @@ impl Checker<'_> {
                     .iter_mut()
                     .for_each(|one| one.is_omission = is_omission);
             }
-            if matches!(
-                error.causes[..],
-                [ValidationError {
-                    kind: ErrorKind::Type { .. },
-                    ..
-                }]
-            ) {
+            if matches!(&error.causes[..], [only] if matches!(only.kind, ErrorKind::Type { .. })) {
                 return Ok(false);
             }
             is_valid = false;
@@ -404,10 +398,9 @@ impl Checker<'_> {
                 } else {
                     ("most", max)
                 };
-                self.violated(
-                    at,
-                    format!("at {bound} {count} items must match 'contains', but {matches} do"),
-                )
+                let why =
+                    format!("at {bound} {count} items must match 'contains', but {matches} do");
+                self.violated(at, why)
             }
             _ => is_valid,
         })
@@ -465,17 +458,16 @@ impl Checker<'_> {
     }
 
     fn unevaluated(&mut self, part: &Part, at: At<'_>, evaluated: &mut Evaluated) -> Verdict {
-        let (id, children) = match (
-            &at.node.kind,
-            at.value,
-            part.unevaluated_properties,
-            part.unevaluated_items,
-        ) {
-            (Kind::Map(map), Value::Object(_), Some(id), _) => (
-                id,
-                Vec::from_iter(map.iter().map(|(key, node)| (Step::Key(key), node))),
-            ),
-            (Kind::List(items), Value::Array(_), _, Some(id)) => {
+        let id = match at.value {
+            Value::Object(_) => part.unevaluated_properties,
+            _ => part.unevaluated_items,
+        };
+        let (id, children) = match (&at.node.kind, at.value, id) {
+            (Kind::Map(map), Value::Object(_), Some(id)) => {
+                let entries = map.iter().map(|(key, node)| (Step::Key(key), node));
+                (id, Vec::from_iter(entries))
+            }
+            (Kind::List(items), Value::Array(_), Some(id)) => {
                 (id, Vec::from_iter((0..).map(Step::Index).zip(items)))
             }
             _ => return Ok(true),

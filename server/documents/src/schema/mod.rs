@@ -35,7 +35,11 @@ impl Schema {
     /// # Errors
     /// Why it is not a schema, or not one that is supported.
     pub fn new(content: &str, rules: ConfigRules) -> Result<Self, String> {
-        let text = Self::text(content, rules);
+        let format = match first_letter(content) {
+            Some('{') => ConfigFormat::Json,
+            _ => ConfigFormat::Yaml,
+        };
+        let text = Text::new(content, format, rules.max(ConfigRules::Sections));
         let parsed = match parse(text) {
             // JSON's parser names the comment.
             Err(_) if first_letter(content) == Some('/') => parse(Text {
@@ -52,19 +56,6 @@ impl Schema {
             parts: Parts::new(&schema)?,
             enforces_secrets: schema["x-enforce-secrets"].as_bool() == Some(true),
         })
-    }
-
-    fn text(content: &str, rules: ConfigRules) -> Text<'_> {
-        Text {
-            format: match first_letter(content) {
-                Some('{') => ConfigFormat::Json,
-                _ => ConfigFormat::Yaml,
-            },
-            rules: rules.max(ConfigRules::Sections),
-            layer: 0,
-            is_limited: true,
-            content,
-        }
     }
 
     /// The first violations, by line.

@@ -71,14 +71,20 @@ pub(crate) struct Text<'a> {
 }
 
 impl<'a> Text<'a> {
-    pub(crate) fn of(version: &'a ConfigVersion) -> Self {
+    /// A text of the first layer, to which the limits apply.
+    pub(crate) fn new(content: &'a str, format: ConfigFormat, rules: ConfigRules) -> Self {
         Self {
-            content: version.body.as_ref().map_or("", |body| &body.content),
-            format: version.format(),
-            rules: version.rules(),
+            content,
+            format,
+            rules,
             layer: 0,
             is_limited: true,
         }
+    }
+
+    pub(crate) fn of(version: &'a ConfigVersion) -> Self {
+        let content = version.body.as_ref().map_or("", |body| &body.content);
+        Self::new(content, version.format(), version.rules())
     }
 
     /// The content without a byte order mark.

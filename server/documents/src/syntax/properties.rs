@@ -66,12 +66,8 @@ fn split(line: &str) -> (&str, &str) {
     });
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
     let rest = rest.trim_start_matches(BLANKS);
-    (
-        key,
-        rest.strip_prefix(['=', ':'])
-            .unwrap_or(rest)
-            .trim_start_matches(BLANKS),
-    )
+    let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
+    (key, value.trim_start_matches(BLANKS))
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -17,11 +17,8 @@ pub(super) fn parse(source: &Source<'_>) -> Result<Node, Problem> {
             .map_or(source.line(0), |span| source.at(span.start));
         place.problem("", error.message())
     })?;
-    node(
-        source,
-        &Spanned::new(table.span(), DeValue::Table(table.into_inner())),
-        0,
-    )
+    let root = Spanned::new(table.span(), DeValue::Table(table.into_inner()));
+    node(source, &root, 0)
 }
 
 /// The parser keeps all tokens, and builds its whole tree first. That may take about so many bytes.
