@@ -309,9 +309,7 @@ impl Audiences {
             for listener in audience.listeners.values().filter(is_counted) {
                 let is_supported = listener.connection.is_supported;
                 let is_in_force = is_supported && !is_behind && listener.changed_at_ms == current;
-                let Roles {
-                    calls, provides, ..
-                } = listener.roles;
+                let (calls, provides) = (listener.roles.calls, listener.roles.provides);
                 let gaps = listener.connection.gaps.filter(|_| is_in_force);
                 let [as_caller, as_provider]: [&[String]; 2] = gaps.map_or([&[], &[]], |gaps| {
                     let list = || [gaps.caller, gaps.provider].map(|list| list(&policy.policy));

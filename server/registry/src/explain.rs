@@ -8,6 +8,7 @@ use quorate_proto::v1::{InstanceEventKind, InstanceOwner, InstanceStory};
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
+use crate::Registry;
 use crate::overrides::Rules;
 use crate::plane::Plane;
 use crate::service::{Event, Service};
@@ -26,20 +27,21 @@ fn matcher(name: &str) -> impl Fn(&[u8], &[u8]) -> bool {
     }
 }
 
-// === impl Plane ===
+// === impl Registry ===
 
-impl Plane {
+impl Registry {
     /// The history of an instance, given by id or address, in one service or in all services of a namespace.
-    pub(crate) async fn explain(
+    ///
+    /// # Errors
+    /// `InvalidArgument` if there is no id, or a name is wrong.
+    pub async fn explain(
         &self,
         request: &v1::ExplainRequest,
     ) -> Result<v1::ExplainResponse, Error> {
-        let (here, lacking) = self.read_here(|| self.explain_here(request));
+        let (here, lacking) = self.plane.read_here(|| self.plane.explain_here(request));
         let mut responses = vec![here?];
-        for answer in self
-            .gather(Question::Explain(request.clone()), &lacking)
-            .await?
-        {
+        let question = Question::Explain(request.clone());
+        for answer in self.plane.gather(question, &lacking).await? {
             if let Answer::Explain(theirs) = answer {
                 responses.push(theirs);
             }
@@ -58,7 +60,7 @@ impl Plane {
         }
         for (key, stories) in &mut by_service {
             for story in stories {
-                if self.persistent.definition(key, &story.id).is_some() {
+                if self.plane.persistent.definition(key, &story.id).is_some() {
                     story.set_owner(InstanceOwner::Persistent);
                 }
             }
@@ -74,7 +76,7 @@ impl Plane {
     }
 
     /// Explains an instance like [`explain`](Self::explain), in the visible services only.
-    pub(crate) async fn explain_where(
+    pub async fn explain_where(
         &self,
         request: &v1::ExplainRequest,
         is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
@@ -94,7 +96,7 @@ impl Plane {
             limit: MOST as u32,
             ..Default::default()
         };
-        let visible = self.list_where(listing, is_visible).await?;
+        let visible = self.list_services_where(listing, is_visible).await?;
         response.complete &= !visible.more;
         response.stories.clear();
         for summary in visible.services {
@@ -116,7 +118,7 @@ impl Plane {
         request: &v1::ExplainRequest,
         by_service: &mut BTreeMap<ServiceKey, Vec<InstanceStory>>,
     ) -> Result<(), Error> {
-        let Some(definitions) = self.persistent.definitions.get() else {
+        let Some(definitions) = self.plane.persistent.definitions.get() else {
             return Ok(());
         };
         let matches = matcher(&request.id);
@@ -139,8 +141,10 @@ impl Plane {
         Ok(())
     }
 
-    /// Adds what only an instance's owner node knows: missed heartbeats and failed probes.
-    pub(crate) async fn ask_owners(&self, stories: &mut [InstanceStory]) {
+    /// Adds what only an instance's owner node knows: missed heartbeats and failed probes. The stories stay valid if
+    /// this is cancelled.
+    pub async fn ask_owners(&self, stories: &mut [InstanceStory]) {
+        let plane = &self.plane;
         for story in stories {
             let (key, owner) = (story.service.clone(), story.owner_member_id);
             let v1::ServiceKey { namespace, name } = key.unwrap_or_default();
@@ -151,22 +155,22 @@ impl Plane {
                 all_matches: false,
                 owned_only: true,
             };
-            let response = if owner == self.options.member_id {
-                self.explain_here(&request).ok()
-            } else if self.responds(owner) {
-                match self.relay.ask(owner, Question::Explain(request)).await {
+            let response = if owner == plane.options.member_id {
+                plane.explain_here(&request).ok()
+            } else if plane.responds(owner) {
+                match plane.relay.ask(owner, Question::Explain(request)).await {
                     Ok(Answer::Explain(response)) => Some(response),
                     _ => None,
                 }
             } else {
-                if self.relay.is_edge(owner) {
+                if plane.relay.is_edge(owner) {
                     let request = v1::RegistryInspect {
                         service: story.service.clone(),
                         suspects: true,
                         ..Default::default()
                     };
                     if let Ok(Answer::Inspected(response)) =
-                        self.relay.ask(owner, Question::Inspect(request)).await
+                        plane.relay.ask(owner, Question::Inspect(request)).await
                     {
                         story.silent = response.suspects.contains(&story.id);
                     }
@@ -188,8 +192,12 @@ impl Plane {
             }
         }
     }
+}
 
-    /// Explains an instance like [`explain`](Self::explain), from this node's memory alone.
+// === impl Plane ===
+
+impl Plane {
+    /// Explains an instance like [`explain`](Registry::explain), from this node's memory alone.
     pub(crate) fn explain_here(
         &self,
         request: &v1::ExplainRequest,

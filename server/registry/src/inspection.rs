@@ -54,7 +54,7 @@ impl Plane {
         }
         if request.suspects {
             let suspects = service.entries().filter(|(record, owner)| {
-                owner.elsewhere().is_none() && owner.is_silent(now, record.ttl().as_millis().into())
+                owner.elsewhere().is_none() && owner.is_silent(now, record.ttl_ms())
             });
             let ids = suspects.map(|(record, _)| String::from_utf8_lossy(record.id()).into_owned());
             response.suspects = ids.collect();

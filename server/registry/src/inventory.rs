@@ -183,13 +183,8 @@ impl Registry {
         let capacity = self.plane.routing(key).capacity(&rules, records);
         let details = |(one, state, position): (_, _, usize)| {
             let availability = capacity.instances.get(position).copied();
-            self.details(
-                key,
-                &rules,
-                one,
-                state,
-                availability.unwrap_or(Availability::NotUp),
-            )
+            let availability = availability.unwrap_or(Availability::NotUp);
+            self.details(key, &rules, one, state, availability)
         };
         InstancePage {
             instances: found.into_iter().map(details).collect(),

@@ -7,6 +7,7 @@ use quorate_proto::v1::registry_request::Body as Question;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, SLOTS, ServiceKey};
 
+use crate::Registry;
 use crate::overrides::{Overrides, Rules};
 use crate::plane::Plane;
 use crate::service::Service;
@@ -15,6 +16,79 @@ use crate::service::Service;
 pub(crate) const DEFAULT_PAGE: u32 = 1_000;
 /// Most services in one `ListServices` answer.
 const MAX_PAGE: u32 = 10_000;
+
+impl Registry {
+    /// One page of the services of all nodes, in the order of their names.
+    ///
+    /// # Errors
+    /// `InvalidArgument` if the namespace, or the name to start after, is wrong.
+    pub async fn list_services(
+        &self,
+        request: &v1::ListServicesRequest,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let (here, lacking) = self.plane.read_here(|| self.plane.list_here(request));
+        let here = here?;
+        let name = |summary: &v1::ServiceSummary| {
+            summary.service.clone().map(|key| (key.namespace, key.name))
+        };
+        let mut more = here.more;
+        let mut all: BTreeMap<_, _> = here
+            .services
+            .into_iter()
+            .map(|one| (name(&one), one))
+            .collect();
+        let question = Question::List(request.clone());
+        for answer in self.plane.gather(question, &lacking).await? {
+            let Answer::List(page) = answer else { continue };
+            more |= page.more;
+            for theirs in page.services {
+                let key = convert::service_key(theirs.service.as_ref());
+                // A complete replica's own counts are those of the views that it serves.
+                let is_whole = key.is_ok_and(|key| !lacking.contains(&key.slot().number()));
+                let rank = |one: &v1::ServiceSummary| (one.instances, one.copies, one.up);
+                let known = all.entry(name(&theirs)).or_default();
+                if known.service.is_none() || (!is_whole && rank(&theirs) > rank(known)) {
+                    *known = v1::ServiceSummary {
+                        subscribers: known.subscribers,
+                        ..theirs
+                    };
+                }
+            }
+        }
+        Ok(v1::ListServicesResponse {
+            more: more || all.len() > limit(request),
+            services: all.into_values().take(limit(request)).collect(),
+            filtered: false,
+        })
+    }
+
+    /// As [`list_services`](Self::list_services), of the visible services only. The page is full unless it is the last,
+    /// so that its last service can be the cursor.
+    pub async fn list_services_where(
+        &self,
+        mut request: v1::ListServicesRequest,
+        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
+    ) -> Result<v1::ListServicesResponse, Error> {
+        let wanted = limit(&request);
+        request.limit = request.limit.max(DEFAULT_PAGE);
+        let mut services = Vec::new();
+        loop {
+            let page = self.list_services(&request).await?;
+            request.after = page.services.last().and_then(|last| last.service.clone());
+            let listed = page.services.into_iter();
+            services.extend(listed.filter(|one| is_visible(one.service.as_ref())));
+            let more = services.len() > wanted;
+            if more || !page.more || request.after.is_none() {
+                services.truncate(wanted);
+                return Ok(v1::ListServicesResponse {
+                    services,
+                    more,
+                    filtered: true,
+                });
+            }
+        }
+    }
+}
 
 impl Plane {
     /// Reads this node's data. Also returns the slots that the result may lack, including those that arrive or leave
@@ -64,76 +138,6 @@ impl Plane {
             ErrorCode::Unavailable,
             "this server cannot reach the data nodes",
         ))
-    }
-
-    /// One page of the services of all nodes.
-    pub(crate) async fn list(
-        &self,
-        request: &v1::ListServicesRequest,
-    ) -> Result<v1::ListServicesResponse, Error> {
-        let (here, lacking) = self.read_here(|| self.list_here(request));
-        let here = here?;
-        let name = |summary: &v1::ServiceSummary| {
-            summary.service.clone().map(|key| (key.namespace, key.name))
-        };
-        let mut more = here.more;
-        let mut all: BTreeMap<_, _> = here
-            .services
-            .into_iter()
-            .map(|one| (name(&one), one))
-            .collect();
-        for answer in self
-            .gather(Question::List(request.clone()), &lacking)
-            .await?
-        {
-            let Answer::List(page) = answer else { continue };
-            more |= page.more;
-            for theirs in page.services {
-                let key = convert::service_key(theirs.service.as_ref());
-                // A complete replica's own counts are those of the views that it serves.
-                let is_whole = key.is_ok_and(|key| !lacking.contains(&key.slot().number()));
-                let rank = |one: &v1::ServiceSummary| (one.instances, one.copies, one.up);
-                let known = all.entry(name(&theirs)).or_default();
-                if known.service.is_none() || (!is_whole && rank(&theirs) > rank(known)) {
-                    *known = v1::ServiceSummary {
-                        subscribers: known.subscribers,
-                        ..theirs
-                    };
-                }
-            }
-        }
-        Ok(v1::ListServicesResponse {
-            more: more || all.len() > limit(request),
-            services: all.into_values().take(limit(request)).collect(),
-            filtered: false,
-        })
-    }
-
-    /// As [`list`](Self::list), of the visible services only. The page is full unless it is the last, so that its last
-    /// service can be the cursor.
-    pub(crate) async fn list_where(
-        &self,
-        mut request: v1::ListServicesRequest,
-        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
-    ) -> Result<v1::ListServicesResponse, Error> {
-        let wanted = limit(&request);
-        request.limit = request.limit.max(DEFAULT_PAGE);
-        let mut services = Vec::new();
-        loop {
-            let page = self.list(&request).await?;
-            request.after = page.services.last().and_then(|last| last.service.clone());
-            let listed = page.services.into_iter();
-            services.extend(listed.filter(|one| is_visible(one.service.as_ref())));
-            let more = services.len() > wanted;
-            if more || !page.more || request.after.is_none() {
-                services.truncate(wanted);
-                return Ok(v1::ListServicesResponse {
-                    services,
-                    more,
-                    filtered: true,
-                });
-            }
-        }
     }
 
     /// One page of the services in this node's memory. Instances are counted of those that it keeps.

@@ -8,7 +8,7 @@ use quorate_histogram::Histogram;
 use quorate_proto::v1;
 use quorate_types::{RemovalReason, SLOTS};
 
-use crate::plane::Plane;
+use crate::Registry;
 
 macro_rules! metrics {
     ($($(#[$doc:meta])* $name:ident,)*) => {
@@ -134,16 +134,18 @@ impl Counters {
     }
 }
 
-// === impl Plane ===
+// === impl Registry ===
 
-impl Plane {
-    /// See [`Registry::largest_services`](crate::Registry::largest_services). It locks one slot at a time.
-    pub(crate) fn largest_services(&self, limit: usize) -> (Vec<v1::ServiceSummary>, usize) {
+impl Registry {
+    /// Of the services in this node's slots, the `limit` with the most instances (by name among equals), and the number
+    /// of the others. It locks one slot at a time.
+    #[must_use]
+    pub fn largest_services(&self, limit: usize) -> (Vec<v1::ServiceSummary>, usize) {
         // The smallest service is on top.
         let mut largest = BinaryHeap::new();
         let mut omitted = 0;
         for number in 0..SLOTS {
-            let slot = self.slots.lock_number(number);
+            let slot = self.plane.slots.lock_number(number);
             for service in slot
                 .services()
                 .filter(|one| slot.is_kept() && one.was_registered())
@@ -156,7 +158,7 @@ impl Plane {
             }
         }
         let largest = largest.into_sorted_vec();
-        let summaries = largest.iter().map(|(_, key)| self.summary(key));
+        let summaries = largest.iter().map(|(_, key)| self.plane.summary(key));
         (summaries.collect(), omitted)
     }
 }

@@ -8,7 +8,8 @@ use quorate_proto::v1::r#override::Effect;
 use quorate_proto::v1::{AddressUpdate, Override, OverrideTarget, RegistryPreview};
 use quorate_types::{InstanceStatus, SLOTS, ServiceKey, input, origin};
 
-use crate::plane::{Plane, publish};
+use crate::Registry;
+use crate::plane::publish;
 use crate::record::Record;
 use crate::service::What;
 use crate::updates::{self, ServiceUpdates, Updates};
@@ -251,24 +252,24 @@ impl<'a> Rules<'a> {
     }
 }
 
-impl Plane {
+impl Registry {
     /// Replaces the updates in force, which differ in these services.
     pub(crate) fn set_updates(&self, updates: Updates, services: &HashSet<ServiceKey>) {
-        let before = self.slots.lock_number(0).overrides.clone();
+        let before = self.plane.slots.lock_number(0).overrides.clone();
         let now = Arc::new(Overrides::new(before.all.clone()).with_updates(updates));
         let mut changed: HashMap<u16, Vec<&ServiceKey>> = HashMap::new();
         for key in services {
             changed.entry(key.slot().number()).or_default().push(key);
         }
-        let moment = self.lease.moment();
+        let moment = self.plane.lease.moment();
         for number in 0..SLOTS {
-            let mut slot = self.slots.lock_number(number);
+            let mut slot = self.plane.slots.lock_number(number);
             slot.overrides = now.clone();
             let mut subscribers = Vec::new();
             for key in changed.remove(&number).into_iter().flatten() {
                 if let Some(service) = slot.get_mut(key) {
                     service.restart_history(moment);
-                    self.regions.exports.note_change(service.key());
+                    self.plane.regions.exports.note_change(service.key());
                     subscribers.push(service.subscribers());
                 }
             }
@@ -277,9 +278,10 @@ impl Plane {
         }
     }
 
-    /// Replaces all overrides in force.
-    pub(crate) fn set_overrides(&self, all: Vec<Override>) {
-        let before = self.slots.lock_number(0).overrides.clone();
+    /// Replaces all overrides in force, the oldest first. Looks at every instance that a change may be about, so call it
+    /// where that may take a moment, and one at a time.
+    pub fn set_overrides(&self, all: Vec<Override>) {
+        let before = self.plane.slots.lock_number(0).overrides.clone();
         if before.all == all {
             return;
         }
@@ -288,9 +290,9 @@ impl Plane {
             (before.without(&all), What::Restored),
             (all.without(&before), What::Overridden),
         ];
-        let moment = self.lease.moment();
+        let moment = self.plane.lease.moment();
         for number in 0..SLOTS {
-            let mut slot = self.slots.lock_number(number);
+            let mut slot = self.plane.slots.lock_number(number);
             slot.overrides = all.clone();
             let mut subscribers = Vec::new();
             for service in slot.services_mut() {
@@ -300,15 +302,12 @@ impl Plane {
                         .cloned()
                         .collect();
                     for record in &touched {
-                        service.timeline.add(
-                            moment.unix,
-                            &String::from_utf8_lossy(record.id()),
-                            *what,
-                        );
+                        let id = String::from_utf8_lossy(record.id());
+                        service.timeline.add(moment.unix, &id, *what);
                     }
                     if !touched.is_empty() {
                         service.restart_history(moment);
-                        self.regions.exports.note_change(service.key());
+                        self.plane.regions.exports.note_change(service.key());
                         subscribers.push(service.subscribers());
                     }
                 }

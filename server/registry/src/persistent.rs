@@ -2,13 +2,13 @@
 //! and remembers their failed probes. The server stores the definitions, registers the instances and probes them.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
 
+use crate::Registry;
 use crate::plane::Plane;
 use crate::record::Record;
 
@@ -120,15 +120,19 @@ pub struct ProbeLog {
     failure: Option<SharedFailure>,
 }
 
-impl ProbeLog {
-    pub(crate) fn new(plane: Arc<Plane>, name: Name) -> Self {
-        Self {
-            plane,
-            name,
+impl Registry {
+    /// Starts recording the probes of a persistent instance.
+    #[must_use]
+    pub fn probe_log(&self, service: &ServiceKey, id: &str) -> ProbeLog {
+        ProbeLog {
+            plane: self.plane.clone(),
+            name: (service.clone(), id.to_owned()),
             failure: None,
         }
     }
+}
 
+impl ProbeLog {
     /// Records a success. The last failure is kept.
     pub fn passed(&mut self) {
         if let Some(failure) = &self.failure {
@@ -162,11 +166,5 @@ impl Drop for ProbeLog {
         {
             failures.remove(&self.name);
         }
-    }
-}
-
-impl fmt::Debug for ProbeLog {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ProbeLog").field(&self.name).finish()
     }
 }

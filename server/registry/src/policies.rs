@@ -10,7 +10,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::ServiceKey;
 
-use crate::plane::Plane;
+use crate::Registry;
 
 /// The effective policy of a service: its document, its namespace's defaults, and a rollout's split.
 #[derive(Debug, Default)]
@@ -65,10 +65,12 @@ pub(crate) fn event(key: &ServiceKey, policy: Option<&ServicePolicy>) -> Event {
     Event::Policy(envelope)
 }
 
-impl Plane {
-    pub(crate) fn set_policies(&self, revision: u64, changes: Vec<(Scope, Option<ServicePolicy>)>) {
+impl Registry {
+    /// Replaces or removes some effective policies, and sends them to the sessions that call or provide their
+    /// services. `revision` is the newest of all policies. Call it where that may take a moment, and one at a time.
+    pub fn set_policies(&self, revision: u64, changes: Vec<(Scope, Option<ServicePolicy>)>) {
         let mut scopes = Vec::new();
-        let mut table = self.policies.0.write();
+        let mut table = self.plane.policies.0.write();
         table.revision = revision;
         for (scope, policy) in changes {
             match (&scope, policy.map(Arc::new)) {
@@ -82,14 +84,14 @@ impl Plane {
             scopes.push(scope);
         }
         drop(table);
-        self.review_failover(|key| {
+        self.plane.review_failover(|key| {
             scopes.iter().any(|scope| match scope {
                 Scope::Service(service) => service == key,
                 Scope::Namespace(name) => name == key.namespace(),
             })
         });
         for scope in &scopes {
-            self.audiences.announce(scope, &self.policies);
+            self.plane.audiences.announce(scope, &self.plane.policies);
         }
     }
 }

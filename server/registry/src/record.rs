@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+use prost::encoding::{encode_varint, encoded_len_varint};
 use quorate_policy::{Policy, router};
 use quorate_proto::{convert, v1};
 use quorate_types::origin::{self, ORIGIN_METADATA};
@@ -54,6 +55,10 @@ impl Record {
 
     pub(crate) fn ttl(&self) -> Ttl {
         self.ttl
+    }
+
+    pub(crate) fn ttl_ms(&self) -> u64 {
+        self.ttl.as_millis().into()
     }
 
     pub(crate) fn weight(&self) -> u16 {
@@ -327,32 +332,19 @@ fn pack(instance: &Instance) -> Box<[u8]> {
     } else {
         &instance.address
     };
+    let own = [&*instance.id, address, &*instance.zone, &*instance.version];
     let texts = || {
-        [&*instance.id, address, &*instance.zone, &*instance.version]
-            .into_iter()
-            .chain(
-                instance
-                    .metadata
-                    .iter()
-                    .flat_map(|(key, value)| [&**key, &**value]),
-            )
+        let labels = instance.metadata.iter();
+        own.into_iter()
+            .chain(labels.flat_map(|(key, value)| [&**key, &**value]))
     };
-    let size = texts().map(|text| text.len() + varint_size(text.len()));
+    let size = texts().map(|text| text.len() + encoded_len_varint(text.len() as u64));
     let mut packed = Vec::with_capacity(size.sum());
     for text in texts() {
-        let mut length = text.len();
-        while length >= 0x80 {
-            packed.push(length as u8 | 0x80);
-            length >>= 7;
-        }
-        packed.push(length as u8);
+        encode_varint(text.len() as u64, &mut packed);
         packed.extend_from_slice(text.as_bytes());
     }
     packed.into_boxed_slice()
-}
-
-fn varint_size(length: usize) -> usize {
-    1 + (length.max(1).ilog2() / 7) as usize
 }
 
 // === impl Fields ===
@@ -388,8 +380,7 @@ impl<'a> Fields<'a> {
     fn map(&mut self) -> BTreeMap<String, String> {
         let mut map = BTreeMap::new();
         while !self.0.is_empty() {
-            let key = self.string();
-            map.insert(key, self.string());
+            map.insert(self.string(), self.string());
         }
         map
     }

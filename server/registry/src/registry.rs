@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use crate::metrics::Metrics;
 use crate::options::RegistryOptions;
 use crate::owner::Owner;
-use crate::persistent::{Definitions, ProbeLog};
+use crate::persistent::Definitions;
 use crate::plane::{Plane, Standing, Tenure};
 use crate::policies::ServicePolicy;
 use crate::replication::Replicator;
@@ -118,14 +118,9 @@ impl Registry {
         }
         self.plane
             .check_quotas(requester, &key, &instance.id, false)?;
-        self.register_leased(
-            requester,
-            key,
-            instance,
-            Tenure::Heartbeats,
-            request.majority,
-        )
-        .await
+        let majority = request.majority;
+        self.register_leased(requester, key, instance, Tenure::Heartbeats, majority)
+            .await
     }
 
     /// Registers a persistent instance on behalf of its definition, against the shares of that one's `owner`.
@@ -281,67 +276,9 @@ impl Registry {
         record.region().is_none().then(|| record.to_wire())
     }
 
-    /// Why an instance is there, or is not: what is remembered of it.
-    ///
-    /// # Errors
-    /// `InvalidArgument` if there is no id, or a name is wrong.
-    pub async fn explain(
-        &self,
-        request: &v1::ExplainRequest,
-    ) -> Result<v1::ExplainResponse, Error> {
-        self.plane.explain(request).await
-    }
-
-    /// As [`explain`](Self::explain) for a namespace, leaving out the services that are not visible.
-    ///
-    /// # Errors
-    /// As [`explain`](Self::explain).
-    pub async fn explain_where(
-        &self,
-        request: &v1::ExplainRequest,
-        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
-    ) -> Result<v1::ExplainResponse, Error> {
-        self.plane.explain_where(request, is_visible).await
-    }
-
-    /// Adds to stories what only the instances' owner nodes know: missed heartbeats and failed probes. The stories
-    /// stay valid if this is cancelled.
-    pub async fn ask_owners(&self, stories: &mut [v1::InstanceStory]) {
-        self.plane.ask_owners(stories).await;
-    }
-
     /// Sets where persistent instances are defined. Only the first call counts.
     pub fn set_definitions(&self, definitions: impl Definitions) {
         drop(self.plane.persistent.definitions.set(Box::new(definitions)));
-    }
-
-    /// Starts recording the probes of a persistent instance.
-    #[must_use]
-    pub fn probe_log(&self, service: &ServiceKey, id: &str) -> ProbeLog {
-        ProbeLog::new(self.plane.clone(), (service.clone(), id.to_owned()))
-    }
-
-    /// One page of the services, in the order of their names.
-    ///
-    /// # Errors
-    /// `InvalidArgument` if the namespace, or the name to start after, is wrong.
-    pub async fn list_services(
-        &self,
-        request: &v1::ListServicesRequest,
-    ) -> Result<v1::ListServicesResponse, Error> {
-        self.plane.list(request).await
-    }
-
-    /// As [`list_services`](Self::list_services), leaving out the services that are not visible.
-    ///
-    /// # Errors
-    /// As [`list_services`](Self::list_services).
-    pub async fn list_services_where(
-        &self,
-        request: v1::ListServicesRequest,
-        is_visible: impl Fn(Option<&v1::ServiceKey>) -> bool,
-    ) -> Result<v1::ListServicesResponse, Error> {
-        self.plane.list_where(request, is_visible).await
     }
 
     /// Follows one service without a session.
@@ -369,14 +306,16 @@ impl Registry {
     /// each.
     #[must_use]
     pub fn replicator(&self, member_id: u64) -> Replicator {
-        Replicator::new(self.plane.clone(), member_id)
+        let replicator = Replicator::open(self.plane.clone(), member_id, false);
+        self.plane.meet(member_id);
+        replicator
     }
 
     /// A member's side toward an edge: it sends the changes of the services that the edge mirrors. It must exist
     /// before the edge's requests are [answered](Self::answer). One at a time for each.
     #[must_use]
     pub fn edge_replicator(&self, edge: u64) -> Replicator {
-        Replicator::toward_edge(self.plane.clone(), edge)
+        Replicator::open(self.plane.clone(), edge, true)
     }
 
     /// Sets the users that an edge has proven to its upstream. The instances of its other users expire. Its digests
@@ -406,18 +345,6 @@ impl Registry {
         self.plane.adopt(table);
     }
 
-    /// These hold from now on, the oldest first. Looks at every instance that a change may be about, so call it where
-    /// that may take a moment, and one at a time.
-    pub fn set_overrides(&self, overrides: Vec<v1::Override>) {
-        self.plane.set_overrides(overrides);
-    }
-
-    /// Replaces or removes some effective policies, and sends them to the sessions that call or provide their
-    /// services. `revision` is the newest of all policies. Call it where that may take a moment, and one at a time.
-    pub fn set_policies(&self, revision: u64, changes: Vec<(Scope, Option<ServicePolicy>)>) {
-        self.plane.set_policies(revision, changes);
-    }
-
     /// A service's effective policy, if it has one.
     #[must_use]
     pub fn policy(&self, service: &ServiceKey) -> Option<Arc<ServicePolicy>> {
@@ -429,12 +356,8 @@ impl Registry {
     /// none counts as up to date.
     #[must_use]
     pub fn policy_census(&self, scope: &Scope, revision: u64) -> v1::PolicyStatusResponse {
-        let Plane {
-            audiences,
-            policies,
-            ..
-        } = &*self.plane;
-        audiences.census(scope, policies, revision)
+        let plane = &self.plane;
+        plane.audiences.census(scope, &plane.policies, revision)
     }
 
     /// Sets where sessions' traffic reports go. Only the first call counts.
@@ -548,13 +471,6 @@ impl Registry {
     #[must_use]
     pub fn push_delay(&self) -> Distribution {
         self.plane.counters.push_delay.read()
-    }
-
-    /// Of the services in this node's slots, the `limit` with the most instances (by name among equals), and the number
-    /// of the others.
-    #[must_use]
-    pub fn largest_services(&self, limit: usize) -> (Vec<v1::ServiceSummary>, usize) {
-        self.plane.largest_services(limit)
     }
 
     #[cfg(test)]

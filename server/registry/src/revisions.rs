@@ -14,12 +14,6 @@ pub(crate) struct Revisions {
     ceiling: AtomicU64,
 }
 
-impl Default for Revisions {
-    fn default() -> Self {
-        Self::new(false)
-    }
-}
-
 impl Revisions {
     pub(crate) fn new(is_edge: bool) -> Self {
         Self {
@@ -76,7 +70,7 @@ mod tests {
 
     #[test]
     fn they_grow_whatever_the_clock_does() {
-        let revisions = Revisions::default();
+        let revisions = Revisions::new(false);
         let at = Duration::from_micros;
         assert_eq!(revisions.next(0, at(100)), 100);
         assert_eq!(revisions.next(0, at(100)), 101);

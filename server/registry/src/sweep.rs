@@ -176,7 +176,7 @@ impl Plane {
 
     fn expire_lease(&self, key: &Arc<ServiceKey>, id: &[u8], at: u64, now: u64) -> usize {
         let removed = self.remove(key, id, RemovalReason::LeaseExpired, |record, owner| {
-            matches!(owner, Owner::Lease(lease) if lease.last_sign + u64::from(record.ttl().as_millis()) <= now)
+            matches!(owner, Owner::Lease(lease) if lease.last_sign + record.ttl_ms() <= now)
         });
         if removed.is_some() {
             return 1;
@@ -192,7 +192,7 @@ impl Plane {
             && lease.scheduled == at
         {
             lease.scheduled = u64::MAX;
-            let ttl = u64::from(record.ttl().as_millis());
+            let ttl = record.ttl_ms();
             let deadline = match lease.last_sign + ttl {
                 // A suspect. No later than a heartbeat that comes now may be the last.
                 past if past <= now => now + ttl.min(AGAIN),
@@ -220,10 +220,8 @@ impl Plane {
             .checked_sub(retention)
             .map_or(Some(now), |until| service.trim(until));
         if let Some(oldest) = kept {
-            self.deadlines.add(
-                (oldest + retention).max(now + 1),
-                Due::Tombstones(key.clone()),
-            );
+            let at = (oldest + retention).max(now + 1);
+            self.deadlines.add(at, Due::Tombstones(key.clone()));
             return 1;
         }
         service.trim_scheduled = false;

@@ -96,7 +96,7 @@ impl Registry {
             }
         }
         if !changed.is_empty() {
-            self.plane.set_updates(all, &changed);
+            self.set_updates(all, &changed);
         }
     }
 

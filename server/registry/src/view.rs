@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::v1;
-use quorate_types::{ContentHash, RemovalReason, ServiceKey};
+use quorate_types::{RemovalReason, ServiceKey};
 
 use crate::lease_clock::Moment;
 use crate::record::Record;
@@ -28,12 +28,7 @@ pub(crate) struct Tombstone {
 }
 
 /// A version of a service that a subscriber has, or is given.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    pub(crate) epoch: u64,
-    pub(crate) revision: u64,
-    pub(crate) hash: u64,
-}
+pub(crate) type Position = v1::ViewVersion;
 
 /// Everything of a service, or what changed since `from`.
 #[derive(Debug)]
@@ -73,12 +68,8 @@ impl Tombstone {
     /// For who held an instance that another has registered since. It is there, so this is told to
     /// nobody else.
     pub(crate) fn replaced(by: &Record, moment: Moment) -> Self {
-        Self::notice(
-            &String::from_utf8_lossy(by.id()),
-            RemovalReason::Replaced,
-            by.revision(),
-            moment,
-        )
+        let id = String::from_utf8_lossy(by.id());
+        Self::notice(&id, RemovalReason::Replaced, by.revision(), moment)
     }
 
     /// One that is only told to a client, and kept nowhere.
@@ -108,38 +99,6 @@ impl From<&Tombstone> for v1::Removal {
     }
 }
 
-// === impl Position ===
-
-impl Position {
-    pub(crate) fn new(epoch: u64, revision: u64, hash: ContentHash) -> Self {
-        Self {
-            epoch,
-            revision,
-            hash: hash.value(),
-        }
-    }
-}
-
-impl From<v1::ViewVersion> for Position {
-    fn from(wire: v1::ViewVersion) -> Self {
-        Self {
-            epoch: wire.epoch,
-            revision: wire.revision,
-            hash: wire.content_hash,
-        }
-    }
-}
-
-impl From<Position> for v1::ViewVersion {
-    fn from(position: Position) -> Self {
-        Self {
-            epoch: position.epoch,
-            revision: position.revision,
-            content_hash: position.hash,
-        }
-    }
-}
-
 // === impl View ===
 
 impl View {
@@ -151,7 +110,7 @@ impl View {
     pub(crate) fn to_snapshot(&self) -> v1::ServiceSnapshot {
         v1::ServiceSnapshot {
             service: Some((&*self.key).into()),
-            version: Some(self.position.into()),
+            version: Some(self.position),
             instances: self.instances.iter().map(|r| r.to_wire()).collect(),
             removed: self.removed.iter().map(Into::into).collect(),
             complete: self.freshness.complete,
@@ -175,7 +134,7 @@ impl View {
         v1::ServiceDelta {
             service: Some((&*self.key).into()),
             from_revision,
-            version: Some(self.position.into()),
+            version: Some(self.position),
             upserted: self.instances.iter().map(|r| r.to_wire()).collect(),
             removed: self.removed.iter().map(Into::into).collect(),
         }

@@ -14,7 +14,6 @@ use crate::plane::Plane;
 use crate::service::Reading;
 use crate::session::SessionEnd;
 use crate::subscription::{Mailbox, Subscription, Taken};
-use crate::view::Position;
 
 /// Every watch, so that they can be ended.
 #[derive(Default)]
@@ -74,7 +73,7 @@ impl ServiceWatch {
         request: &v1::WatchServiceRequest,
     ) -> Result<Self, Error> {
         let key = convert::service_key(request.service.as_ref())?;
-        let reading = Reading::new(&request.selector, request.known.map(Position::from))?;
+        let reading = Reading::new(&request.selector, request.known)?;
         Self::reading(plane, requester, key, reading)
     }
 

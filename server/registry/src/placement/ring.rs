@@ -26,13 +26,8 @@ pub(super) fn assign(nodes: &[DataNode], replicas: u32) -> Vec<Vec<u64>> {
         for _ in 0..replicas {
             let best = (0..others.len()).min_by_key(|&index| {
                 let (distance, node) = others[index];
-                (
-                    chosen
-                        .iter()
-                        .filter(|other| other.zone == node.zone)
-                        .count(),
-                    distance,
-                )
+                let in_zone = chosen.iter().filter(|other| other.zone == node.zone);
+                (in_zone.count(), distance)
             });
             chosen.extend(best.map(|index| others.swap_remove(index).1));
         }

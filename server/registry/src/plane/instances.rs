@@ -183,12 +183,9 @@ impl Plane {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
         let is_kept = slot.is_kept();
-        let Some(service) = slot.get_mut(key) else {
-            return Err(no_such_instance(key, id));
-        };
-        let Some((record, owner)) = service.get(id.as_bytes()) else {
-            return Err(no_such_instance(key, id));
-        };
+        let missing = || no_such_instance(key, id);
+        let service = slot.get_mut(key).ok_or_else(missing)?;
+        let (record, owner) = service.get(id.as_bytes()).ok_or_else(missing)?;
         if !owner.is(session) {
             return Err(Error::new(
                 ErrorCode::Conflict,
@@ -199,11 +196,8 @@ impl Plane {
         instance.status = changes.status.unwrap_or(instance.status);
         instance.weight = changes.weight.unwrap_or(instance.weight);
         instance.metadata = changes.metadata.unwrap_or(instance.metadata);
-        let registered = service.register(
-            Draft::new(instance),
-            Owner::Session(session.clone()),
-            self.context(moment),
-        )?;
+        let owner = Owner::Session(session.clone());
+        let registered = service.register(Draft::new(instance), owner, self.context(moment))?;
         let key = service.key().clone();
         let subscribers = registered.changed.then(|| self.changed(service)).flatten();
         drop(slot);
@@ -233,6 +227,17 @@ impl Plane {
         whose: impl FnOnce(&Record, &Owner) -> bool,
     ) -> Option<(Tombstone, Owner)> {
         self.remove_as(Remover::Owner, key, id, reason, whose)
+    }
+
+    /// Removes an instance, if it still belongs to `session`.
+    pub(crate) fn remove_own(
+        &self,
+        session: &Arc<SessionState>,
+        key: &ServiceKey,
+        id: &[u8],
+        reason: RemovalReason,
+    ) -> Option<(Tombstone, Owner)> {
+        self.remove(key, id, reason, |_, owner| owner.is(session))
     }
 
     /// Removes an instance at the request of any client. A session that held it is not told yet.
@@ -299,11 +304,8 @@ impl Plane {
         drop(slot);
 
         publish(subscribers);
-        self.tell(
-            &key,
-            &Fact::Removal(removed.0.clone()),
-            Telling::after(removed.1.other_node()),
-        );
+        let telling = Telling::after(removed.1.other_node());
+        self.tell(&key, &Fact::Removal(removed.0.clone()), telling);
         self.counters.removed(reason);
         Some(removed)
     }
@@ -337,13 +339,11 @@ impl Plane {
     ) -> Result<u32, Error> {
         let moment = self.lease.moment();
         let mut slot = self.slots.lock(key);
-        let Some(service) = slot.get_mut(key) else {
-            return Err(no_such_instance(key, id));
-        };
+        let missing = || no_such_instance(key, id);
+        let service = slot.get_mut(key).ok_or_else(missing)?;
         let found = service.get(id.as_bytes());
-        let Some((record, owner)) = found.filter(|(record, _)| record.region().is_none()) else {
-            return Err(no_such_instance(key, id));
-        };
+        let own = found.filter(|(record, _)| record.region().is_none());
+        let (record, owner) = own.ok_or_else(missing)?;
         let record = record.clone();
         let ttl = record.ttl().as_millis();
         // Replicas take an edge's instance only in the name of a user who is connected there.
@@ -382,7 +382,7 @@ impl Plane {
     fn schedule_new_lease(&self, service: &mut Service, record: &Record, moment: Moment) {
         let key = service.key().clone();
         if let Some(lease) = service.lease_mut(record.id()) {
-            let deadline = moment.lease + u64::from(record.ttl().as_millis());
+            let deadline = moment.lease + record.ttl_ms();
             self.schedule_lease(lease, deadline, moment.lease, &key, record);
         }
     }

@@ -275,9 +275,3 @@ impl Drop for Export {
         inboxes.retain(|inbox| !Arc::ptr_eq(inbox, &self.inbox));
     }
 }
-
-impl std::fmt::Debug for Export {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Export").field(&self.inbox.region).finish()
-    }
-}

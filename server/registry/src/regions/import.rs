@@ -410,9 +410,3 @@ impl Drop for Import {
         self.plane.regions.imports.lock().remove(&self.region);
     }
 }
-
-impl std::fmt::Debug for Import {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Import").field(&self.region).finish()
-    }
-}

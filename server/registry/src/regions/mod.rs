@@ -119,9 +119,7 @@ impl Registry {
 
 impl Plane {
     pub(crate) fn advance_drain(&self, now: u64) {
-        let mut state = self.regions.state.write();
-        let has_moved = state.advance(now);
-        drop(state);
+        let has_moved = self.regions.state.write().advance(now);
         if has_moved {
             self.review_failover(|_| true);
         }
@@ -130,10 +128,8 @@ impl Plane {
     /// The drain percentage and the policy, which determine a service's failover together with its instances.
     pub(crate) fn failover(&self, key: &ServiceKey) -> Failover {
         let policy = self.policies.get(key);
-        Failover::new(
-            self.regions.drained(),
-            policy.map(|it| Arc::clone(&it.policy)),
-        )
+        let policy = policy.map(|it| Arc::clone(&it.policy));
+        Failover::new(self.regions.drained(), policy)
     }
 
     /// Applies a change of the drain or of policies to the services that have copies.

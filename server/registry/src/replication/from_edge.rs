@@ -6,6 +6,7 @@ use quorate_types::instance::MAX_ID;
 
 use super::merging::slot_number;
 use super::screening::rejection;
+use super::wire::user_at;
 use crate::holders::{Anonymous, Requester};
 use crate::plane::Plane;
 use crate::record::{Record, packed_id};
@@ -106,9 +107,7 @@ impl Plane {
         let (mut count, mut bytes) =
             service.map_or((0, 0), |service| (service.len(), service.bytes()));
         let is_over = |one: &mut v1::RegistryInstance| {
-            let name = (one.user as usize)
-                .checked_sub(1)
-                .and_then(|index| users.get(index));
+            let name = user_at(users, one.user);
             let user = name.map(|name| self.pools.user(name));
             let requester = user
                 .as_deref()

@@ -7,7 +7,7 @@ use quorate_types::{RemovalReason, SLOTS, ServiceKey};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::wire::{self, Parcel};
-use super::{Run, Runs, Telling};
+use super::{Run, Telling};
 use crate::fact::Fact;
 use crate::owner::Owner;
 use crate::plane::{Plane, publish};
@@ -35,16 +35,23 @@ pub(super) struct Sender {
     pub(super) unreachable: Vec<u64>,
 }
 
+fn doubt(key: &ServiceKey, told: &Fact, deregistered: bool) -> v1::RegistryDoubt {
+    v1::RegistryDoubt {
+        service: Some(key.into()),
+        id: told.id().to_vec(),
+        revision: told.stamp().revision,
+        deregistered,
+    }
+}
+
 impl Plane {
     /// Takes facts in, and returns what was not taken.
     pub(super) fn take_in(&self, from: u64, facts: v1::RegistryFacts) -> v1::RegistryObjections {
-        self.take_in_from(
-            &Sender {
-                id: from,
-                ..Sender::default()
-            },
-            facts,
-        )
+        let sender = Sender {
+            id: from,
+            ..Sender::default()
+        };
+        self.take_in_from(&sender, facts)
     }
 
     /// The same, and passes them on to the replicas that the sender has missed.
@@ -79,9 +86,15 @@ impl Plane {
     }
 
     pub(super) fn read_runs(&self, runs: &[v1::RegistryRun], now: u64) -> Vec<Arc<Run>> {
-        Runs::read(&self.runs, runs, now, |run| {
-            self.deadlines.add(now, Due::Run(Arc::downgrade(run)));
-        })
+        let read = |wire: &v1::RegistryRun| {
+            let heard = now as i64 - i64::from(wire.silent_ms);
+            let (run, is_new) = self.runs.find(wire.member_id, wire.epoch, heard);
+            if is_new {
+                self.deadlines.add(now, Due::Run(Arc::downgrade(&run)));
+            }
+            run
+        };
+        runs.iter().map(read).collect()
     }
 
     fn merge(
@@ -159,12 +172,7 @@ impl Plane {
                     if let Some(known) = known {
                         self.object(from, &key, &fact, known, false);
                     }
-                    objections.doubts.push(v1::RegistryDoubt {
-                        service: Some((&*key).into()),
-                        id: fact.id().to_vec(),
-                        revision: stamp.revision,
-                        deregistered,
-                    });
+                    objections.doubts.push(doubt(&key, &fact, deregistered));
                 }
                 Merged::Defended(fact) => {
                     changes += 1;
@@ -173,15 +181,10 @@ impl Plane {
                 Merged::Taken { changed, former } => {
                     changes += u64::from(changed);
                     if is_kept {
-                        let former_keeper = former.as_ref().and_then(Owner::other_node);
-                        self.tell(
-                            &key,
-                            &fact,
-                            Telling {
-                                from: Some(from),
-                                ..Telling::after(former_keeper)
-                            },
-                        );
+                        let mut telling =
+                            Telling::after(former.as_ref().and_then(Owner::other_node));
+                        telling.from = Some(from);
+                        self.tell(&key, &fact, telling);
                     }
                     match (fact, former) {
                         (Fact::Removal(tombstone), Some(owner)) => bereft.push((tombstone, owner)),
@@ -235,13 +238,7 @@ impl Plane {
         } else if outranks {
             self.relay.tell(from, key, known);
         } else {
-            let doubt = v1::RegistryDoubt {
-                service: Some((&**key).into()),
-                id: told.id().to_vec(),
-                revision: told.stamp().revision,
-                deregistered: false,
-            };
-            self.relay.doubt(from, doubt);
+            self.relay.doubt(from, doubt(key, told, false));
         }
     }
 

@@ -160,10 +160,8 @@ impl Known {
             .copied()
             .chain((!self.is_edge).then_some(me));
         let all = || Arc::new(provisional(members));
-        Arc::new(Routes::new(
-            self.table.clone().unwrap_or_else(all),
-            self.vantage(me),
-        ))
+        let table = self.table.clone().unwrap_or_else(all);
+        Arc::new(Routes::new(table, self.vantage(me)))
     }
 
     fn vantage(&self, me: u64) -> Vantage<'_> {
@@ -207,9 +205,7 @@ impl Plane {
         owner: &Owner,
     ) -> bool {
         let last_response = self.nodes.last_response.load(Ordering::Relaxed);
-        if !self.options.is_edge
-            || owner.is_silent(last_response, u64::from(record.ttl().as_millis()) / 2)
-        {
+        if !self.options.is_edge || owner.is_silent(last_response, record.ttl_ms() / 2) {
             return false;
         }
         if let Some(source) = self.nodes.routes().of(key.slot().number()).source {
@@ -230,7 +226,7 @@ impl Plane {
         });
     }
 
-    pub(super) fn meet(&self, member: u64) {
+    pub(crate) fn meet(&self, member: u64) {
         self.reroute_if(Change::Member(member), |known| {
             known.others.insert(member, Reach::default()).is_none()
         });

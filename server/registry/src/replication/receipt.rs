@@ -145,10 +145,8 @@ impl Plane {
             }
         }
         let rejected = objections.rejected.into_iter().filter_map(|one| {
-            Some((
-                Arc::new(convert::service_key(one.service.as_ref()).ok()?),
-                one.id,
-            ))
+            let key = convert::service_key(one.service.as_ref()).ok()?;
+            Some((Arc::new(key), one.id))
         });
         let rejected: HashSet<_> = rejected.collect();
         let mut again = Vec::new();
@@ -206,14 +204,11 @@ impl Plane {
             waiting.revision = fact.stamp().revision;
             waiting.told = context.moment.lease;
         }
-        self.tell(
-            &receipt.key,
-            &fact,
-            Telling {
-                receipt: Some(receipt.clone()),
-                ..Telling::default()
-            },
-        );
+        let telling = Telling {
+            receipt: Some(receipt.clone()),
+            ..Telling::default()
+        };
+        self.tell(&receipt.key, &fact, telling);
         if is_kept {
             self.count(receipt, self.options.member_id);
         }

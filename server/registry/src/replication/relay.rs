@@ -69,7 +69,7 @@ pub(super) struct Line {
     wake: Arc<Notify>,
 }
 
-type Asker = oneshot::Sender<registry_answer::Body>;
+pub(super) type Asker = oneshot::Sender<registry_answer::Body>;
 
 /// A fact on its way.
 pub(super) struct Told {

@@ -1,7 +1,6 @@
 //! What one other node is told, and asked.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use super::answer::Part;
 use super::cadence::QUICK_PULSE;
 use super::merging::slot_number;
 use super::receipt::Receipt;
+use super::relay::Asker;
 use super::wire::Parcel;
 use crate::fact::Fact;
 use crate::listing::{DEFAULT_PAGE, limit};
@@ -76,17 +76,7 @@ struct Asked {
 }
 
 impl Replicator {
-    pub(crate) fn new(plane: Arc<Plane>, member: u64) -> Self {
-        let replicator = Self::open(plane, member, false);
-        replicator.plane.meet(member);
-        replicator
-    }
-
-    pub(crate) fn toward_edge(plane: Arc<Plane>, edge: u64) -> Self {
-        Self::open(plane, edge, true)
-    }
-
-    fn open(plane: Arc<Plane>, member: u64, is_toward_edge: bool) -> Self {
+    pub(crate) fn open(plane: Arc<Plane>, member: u64, is_toward_edge: bool) -> Self {
         let news = plane.relay.open(member, is_toward_edge);
         Self {
             plane,
@@ -186,17 +176,13 @@ impl Replicator {
         if self.is_toward_edge {
             return self.answered_by_edge(answer);
         }
-        let Some(v1::RegistryAnswer {
-            epoch,
-            clock,
-            body: Some(body),
-            table_epoch,
-        }) = answer
-        else {
+        let answer = answer.unwrap_or_default();
+        let (epoch, table_epoch) = (answer.epoch, answer.table_epoch);
+        let Some(body) = answer.body else {
             return self.lost();
         };
         (self.answers, self.failures) = (true, 0);
-        plane.hear(member, epoch, clock);
+        plane.hear(member, epoch, answer.clock);
         let has_restarted = std::mem::replace(&mut self.epoch, epoch) != epoch;
         if has_restarted && !plane.cadence().is_dense() {
             (self.next_pulse, self.next_round) = (0, 0);
@@ -258,12 +244,7 @@ impl Replicator {
     fn answered_by_edge(&mut self, answer: Option<v1::RegistryAnswer>) {
         match answer.and_then(|answer| answer.body) {
             Some(body @ Answer::Inspected(_)) => self.reply(body),
-            Some(_) => drop(
-                self.plane
-                    .relay
-                    .line(self.member)
-                    .map(|mut line| line.asker.take()),
-            ),
+            Some(_) => drop(self.take_asker()),
             None => {
                 self.plane.relay.give_up_questions(self.member);
                 self.next_pulse = self.plane.lease.elapsed() + QUICK_PULSE;
@@ -271,9 +252,12 @@ impl Replicator {
         }
     }
 
+    fn take_asker(&self) -> Option<Asker> {
+        self.plane.relay.line(self.member)?.asker.take()
+    }
+
     fn reply(&self, body: Answer) {
-        let line = self.plane.relay.line(self.member);
-        if let Some(asker) = line.and_then(|mut line| line.asker.take()) {
+        if let Some(asker) = self.take_asker() {
             // It may have gone.
             drop(asker.send(body));
         }
@@ -499,15 +483,6 @@ impl Replicator {
 
     fn fetch(&mut self) -> Option<Body> {
         (!self.fetching.slots.is_empty()).then(|| Body::Fetch(self.fetching.clone()))
-    }
-}
-
-impl fmt::Debug for Replicator {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Replicator")
-            .field("member", &self.member)
-            .field("answers", &self.answers)
-            .finish_non_exhaustive()
     }
 }
 

@@ -29,6 +29,7 @@ pub(crate) struct Run {
     pub(crate) users: RunUsers,
 }
 
+#[derive(Default)]
 struct Share {
     slot: u16,
     instances: u32,
@@ -84,19 +85,15 @@ impl Run {
 
     fn count(&self, slot: u16, instances: i32, fingerprint: u64) {
         let mut shares = self.shares.lock();
-        let index = shares
-            .binary_search_by_key(&slot, |share| share.slot)
-            .unwrap_or_else(|index| {
-                shares.insert(
-                    index,
-                    Share {
-                        slot,
-                        instances: 0,
-                        digest: 0,
-                    },
-                );
-                index
-            });
+        let found = shares.binary_search_by_key(&slot, |share| share.slot);
+        let index = found.unwrap_or_else(|index| {
+            let empty = Share {
+                slot,
+                ..Share::default()
+            };
+            shares.insert(index, empty);
+            index
+        });
         let share = &mut shares[index];
         share.instances = share.instances.wrapping_add_signed(instances);
         share.digest = share.digest.wrapping_add(fingerprint);

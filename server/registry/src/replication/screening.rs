@@ -11,6 +11,7 @@ use quorate_types::{SLOTS, ServiceKey};
 use super::nodes::MAX_UNREACHABLE;
 use super::relay::MAX_NOTES;
 use super::replicator::SERVICES_AT_A_TIME;
+use super::wire::user_at;
 use crate::record::packed_id;
 
 /// Instances in one request. An honest edge sends about 1 MiB, and each rejection repeats the service's name.
@@ -171,9 +172,7 @@ impl Screening {
             let service = of.service.as_ref();
             let mut verdicts = HashMap::new();
             let mut may_register = |user: u32| {
-                let name = (user as usize)
-                    .checked_sub(1)
-                    .and_then(|index| users.get(index));
+                let name = user_at(users, user);
                 *verdicts.entry(user).or_insert_with(|| {
                     permits(rights, service, |key| {
                         name.is_some_and(|name| rights.may_register(Some(name), key))
@@ -248,10 +247,7 @@ fn drop_unused(facts: &mut v1::RegistryFacts) {
     );
     let (mut user_numbers, mut run_numbers) = (HashMap::new(), HashMap::new());
     for instance in facts.services.iter_mut().flat_map(|of| &mut of.instances) {
-        let user = (instance.user as usize)
-            .checked_sub(1)
-            .and_then(|index| users.get(index));
-        instance.user = user.map_or(0, |name| {
+        instance.user = user_at(&users, instance.user).map_or(0, |name| {
             *user_numbers.entry(name).or_insert_with(|| {
                 facts.users.push(name.clone());
                 facts.users.len() as u32

@@ -144,7 +144,7 @@ impl Plane {
 
     /// Whether an instance has outlived its TTL, as far as this node can tell.
     pub(crate) fn is_silent(&self, key: &ServiceKey, record: &Record, owner: &Owner) -> bool {
-        owner.is_silent(self.lease.now(), record.ttl().as_millis().into())
+        owner.is_silent(self.lease.now(), record.ttl_ms())
             && owner.other_node().is_none_or(|node| {
                 let routes = self.nodes.routes();
                 routes.of(key.slot().number()).is_kept || self.hears(&routes, node)
@@ -168,7 +168,7 @@ impl Plane {
         for service in slot.services_mut() {
             let mut due = Vec::new();
             for (record, keeper, _) in service.kept_by(run) {
-                let ttl = u64::from(record.ttl().as_millis());
+                let ttl = record.ttl_ms();
                 if keeper.has_outlived(now, ttl) {
                     due.push(record.clone());
                 } else {

@@ -7,7 +7,7 @@ use prost::Message;
 use quorate_proto::{convert, v1};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
-use super::{Run, Runs};
+use super::Run;
 use crate::fact::Fact;
 use crate::holders::User;
 use crate::lease_clock::Moment;
@@ -20,6 +20,7 @@ use crate::view::Tombstone;
 pub(super) const FULL: usize = 512 << 10;
 
 /// Facts on their way into a message.
+#[derive(Default)]
 pub(super) struct Parcel {
     facts: v1::RegistryFacts,
     /// Numbers of the runs.
@@ -37,12 +38,8 @@ pub(super) struct Parcel {
 impl Parcel {
     pub(super) fn new(now: u64) -> Self {
         Self {
-            facts: v1::RegistryFacts::default(),
-            runs: HashMap::new(),
-            users: HashMap::new(),
             now,
-            bytes: 0,
-            last_key: None,
+            ..Self::default()
         }
     }
 
@@ -162,6 +159,11 @@ pub(super) fn read(
     instances.chain(removals.map(move |wire| removal(wire, moment)))
 }
 
+/// The user with this number in a parcel. The numbers begin at 1, and 0 is nobody.
+pub(super) fn user_at<T>(users: &[T], number: u32) -> Option<&T> {
+    users.get((number as usize).checked_sub(1)?)
+}
+
 fn instance(
     wire: v1::RegistryInstance,
     runs: &[Arc<Run>],
@@ -177,9 +179,7 @@ fn instance(
         keeper: Keeper {
             run,
             leased: wire.leased,
-            user: (wire.user as usize)
-                .checked_sub(1)
-                .and_then(|index| users.get(index).cloned()),
+            user: user_at(users, wire.user).cloned(),
             bound_at: wire.bound_at,
         },
         record: Arc::new(Record::from_peer(wire)?),
@@ -217,26 +217,4 @@ fn invalid(what: &str) -> Error {
         ErrorCode::InvalidArgument,
         format!("a replicated update from another node {what}"),
     )
-}
-
-// === impl Runs ===
-
-impl Runs {
-    /// Those that a message names; new ones are given to `newcomer`.
-    pub(super) fn read(
-        &self,
-        wire: &[v1::RegistryRun],
-        now: u64,
-        mut newcomer: impl FnMut(&Arc<Run>),
-    ) -> Vec<Arc<Run>> {
-        let read = |wire: &v1::RegistryRun| {
-            let heard = now as i64 - i64::from(wire.silent_ms);
-            let (run, is_new) = self.find(wire.member_id, wire.epoch, heard);
-            if is_new {
-                newcomer(&run);
-            }
-            run
-        };
-        wire.iter().map(read).collect()
-    }
 }

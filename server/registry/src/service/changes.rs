@@ -165,15 +165,11 @@ impl Service {
             Owner::Session(_) if remover == Remover::Owner => entry.claim,
             Owner::Session(_) | Owner::Elsewhere(_) | Owner::Taken(_) => revision,
         };
+        let id = String::from_utf8_lossy(record.id());
         let tombstone = Tombstone {
-            id: String::from_utf8_lossy(record.id()).into(),
-            reason,
-            revision,
             claim,
             member: context.me.member,
-            presumed: false,
-            made: context.moment.lease,
-            at: context.moment.unix,
+            ..Tombstone::notice(&id, reason, revision, context.moment)
         };
         self.bury(tombstone.clone(), Some(&record), None, context);
         Some((tombstone, entry.owner))
@@ -189,15 +185,12 @@ impl Service {
         } else {
             RemovalReason::SessionLost
         };
+        let id = String::from_utf8_lossy(record.id());
         let tombstone = Tombstone {
-            id: String::from_utf8_lossy(record.id()).into(),
-            reason,
-            revision: record.revision() + 1,
             claim: entry.claim,
             member: keeper.run.member,
             presumed: true,
-            made: context.moment.lease,
-            at: context.moment.unix,
+            ..Tombstone::notice(&id, reason, record.revision() + 1, context.moment)
         };
         self.bury(tombstone.clone(), Some(&record), None, context);
         Some((tombstone, entry.owner))
@@ -223,9 +216,10 @@ impl Service {
 
     /// Gives an instance a new claim, if its client is here.
     pub(crate) fn claim_again(&mut self, id: &[u8], context: Context<'_>) {
-        if let Some((_, owner)) = self.get(id).filter(|(record, owner)| {
-            owner.is_present(context.moment.lease, record.ttl().as_millis().into())
-        }) {
+        if let Some((_, owner)) = self
+            .get(id)
+            .filter(|(record, owner)| owner.is_present(context.moment.lease, record.ttl_ms()))
+        {
             self.hand_over(id, owner.clone(), Some(context.revision_after(0)), context);
         }
     }

@@ -116,14 +116,6 @@ impl Reading {
         })
     }
 
-    /// The same for a client that routes by the service's policy. Any other would only get more instances.
-    pub(crate) fn obeying_policy(self, obeys_policy: bool) -> Self {
-        Self {
-            obeys_policy,
-            ..self
-        }
-    }
-
     /// The same for a client that uses standby instances only when no other can take a call.
     pub(crate) fn knowing_standby(self, knows_standby: bool) -> Self {
         Self {
@@ -133,9 +125,11 @@ impl Reading {
     }
 
     /// The same for an SDK, which keeps its instances when it changes nodes.
-    pub(crate) fn of_session(self) -> Self {
+    /// One that routes by the service's policy `obeys_policy`. Any other would only get more instances from that.
+    pub(crate) fn of_session(self, obeys_policy: bool) -> Self {
         Self {
             may_know_more: true,
+            obeys_policy,
             ..self
         }
     }
@@ -240,11 +234,8 @@ impl Service {
         let (from, to, cuts) = if is_plain && reading.cut.is_none() {
             let to =
                 Some(self.position(conditions.epoch)).filter(|to| reading.position != Some(*to))?;
-            (
-                self.delta_from(reading.position, conditions.epoch),
-                to,
-                None,
-            )
+            let from = self.delta_from(reading.position, conditions.epoch);
+            (from, to, None)
         } else {
             let cut = self.cut(reading, conditions);
             if self.has_seen(reading, cut.clone()) {
@@ -257,11 +248,8 @@ impl Service {
                 .filter(|before| before.position.epoch == cut.position.epoch);
             reading.cut = (!is_plain && cut.charge.is_some()).then(|| cut.clone());
             let from = reading.position.filter(|_| before.is_some());
-            (
-                from.map(|from| from.revision),
-                cut.position,
-                Some((before, cut)),
-            )
+            let from = from.map(|from| from.revision);
+            (from, cut.position, Some((before, cut)))
         };
         reading.position = Some(to);
         let mut freshness = conditions.freshness;
@@ -297,10 +285,8 @@ impl Service {
     }
 
     fn kind(&self, reading: &Reading) -> Kind {
-        (
-            reading.selector.clone(),
-            reading.knows_standby && self.copy_count() > 0,
-        )
+        let has_standby = reading.knows_standby && self.copy_count() > 0;
+        (reading.selector.clone(), has_standby)
     }
 
     fn cuts(&mut self) -> &mut Cuts {
@@ -331,7 +317,9 @@ impl Service {
                 None if cut.caveat.is_some() => known.revision == self.order,
                 None => (self.floor..=self.order).contains(&known.revision),
             };
-            is_as_complete && (known.epoch, known.hash) == (cut.position.epoch, cut.position.hash)
+            is_as_complete
+                && known.epoch == cut.position.epoch
+                && known.content_hash == cut.position.content_hash
         });
         if has_seen {
             reading.cut = cut.charge.is_some().then_some(cut);
@@ -371,11 +359,7 @@ impl Service {
         if let Some(shares) = &shares {
             records.retain(|record| shares.includes(record, kind.1));
         }
-        if let Some(Selector {
-            subset: Some(size),
-            consumer: Some(consumer),
-            ..
-        }) = selector
+        if let Some((size, consumer)) = selector.and_then(|it| it.subset.zip(it.consumer.as_ref()))
             && records.len() > size.get()
         {
             records = choose(records, size.get(), consumer, policy);
@@ -394,11 +378,11 @@ impl Service {
         let cut = Arc::new(Cut {
             charge: reserved
                 .or_else(|| account.and_then(|(pool, holder)| pool.take(*holder, self.len()))),
-            position: Position::new(
-                conditions.epoch ^ mark ^ u64::from(kind.1),
-                self.order,
-                hash,
-            ),
+            position: Position {
+                epoch: conditions.epoch ^ mark ^ u64::from(kind.1),
+                revision: self.order,
+                content_hash: hash.value(),
+            },
             caveat: (!conditions.freshness.complete || conditions.freshness.is_stale).then(|| {
                 self.touched_by(&conditions.rules)
                     .fold(0, |all, record| all ^ record.hash().value())
@@ -461,14 +445,8 @@ impl Service {
                     .collect()
             }
         };
-        (
-            cut.records
-                .iter()
-                .filter(is_new)
-                .map(|one| one.0.clone())
-                .collect(),
-            removed,
-        )
+        let new = cut.records.iter().filter(is_new);
+        (new.map(|one| one.0.clone()).collect(), removed)
     }
 }
 

@@ -46,11 +46,7 @@ impl Service {
     /// What this node knows of an instance.
     pub(crate) fn fact(&self, id: &[u8], context: Context<'_>) -> Option<Fact> {
         if let Some((by_id, entry)) = self.live.get_key_value(id) {
-            return Some(Fact::Instance {
-                record: by_id.0.clone(),
-                claim: entry.claim,
-                keeper: entry.owner.keeper(context.me),
-            });
+            return Some(entry.fact(&by_id.0, context));
         }
         let removed = self.removed.get(std::str::from_utf8(id).ok()?)?;
         Some(Fact::Removal(removed.clone()))
@@ -109,7 +105,7 @@ impl Service {
                 && told.hash != known.hash;
         }
         let given_up = told.removed && (told.claim, told.member) == (known.claim, known.member);
-        let ttl = by_id.0.ttl().as_millis().into();
+        let ttl = by_id.0.ttl_ms();
         given_up && entry.owner.is_present(context.moment.lease, ttl)
     }
 
@@ -120,13 +116,9 @@ impl Service {
         let (record, entry) = self.take(id, context)?;
         let revision = context.revision_after(above.max(record.revision()));
         let record = Arc::new(Draft::new(record.to_instance()).into_record(revision));
-        let keeper = entry.owner.keeper(context.me);
-        self.put(record.clone(), entry.owner, entry.claim, context);
-        Some(Fact::Instance {
-            record,
-            claim: entry.claim,
-            keeper,
-        })
+        let fact = entry.fact(&record, context);
+        self.put(record, entry.owner, entry.claim, context);
+        Some(fact)
     }
 
     /// The same is known; but an instance that its owner seemed to have given up may be its again.

@@ -106,6 +106,18 @@ struct Entry {
     order: u64,
 }
 
+// === impl Entry ===
+
+impl Entry {
+    fn fact(&self, record: &Arc<Record>, context: Context<'_>) -> Fact {
+        Fact::Instance {
+            record: record.clone(),
+            claim: self.claim,
+            keeper: self.owner.keeper(context.me),
+        }
+    }
+}
+
 // === impl Service ===
 
 impl Service {
@@ -226,10 +238,9 @@ impl Service {
     /// The instances that other nodes keep.
     pub(crate) fn of_others(&self) -> Vec<Arc<Record>> {
         let theirs = self
-            .live
-            .iter()
-            .filter(|(_, entry)| entry.owner.elsewhere().is_some());
-        theirs.map(|(by_id, _)| by_id.0.clone()).collect()
+            .entries()
+            .filter(|(_, owner)| owner.elsewhere().is_some());
+        theirs.map(|(record, _)| record.clone()).collect()
     }
 
     pub(crate) fn get(&self, id: &[u8]) -> Option<(&Arc<Record>, &Owner)> {
@@ -264,12 +275,9 @@ impl Service {
 
     /// How many instances are there in spite of their silence; `now` on the lease clock.
     pub(crate) fn suspects(&self, now: u64) -> usize {
-        let live = self.live.iter();
-        let suspects = live.filter(|(by_id, entry)| {
-            let ttl = by_id.0.ttl().as_millis().into();
-            entry.owner.is_silent(now, ttl)
-        });
-        suspects.count()
+        self.entries()
+            .filter(|(record, owner)| owner.is_silent(now, record.ttl_ms()))
+            .count()
     }
 
     /// The id of the instance that has `name` as its id or address. A registered instance comes before a removed one.
@@ -369,11 +377,8 @@ impl Service {
 
     /// Everything other nodes may want to know: instances and removals.
     pub(crate) fn facts(&self, context: Context<'_>) -> impl Iterator<Item = Fact> {
-        let live = self.live.iter().map(move |(by_id, entry)| Fact::Instance {
-            record: by_id.0.clone(),
-            claim: entry.claim,
-            keeper: entry.owner.keeper(context.me),
-        });
+        let live = self.live.iter();
+        let live = live.map(move |(by_id, entry)| entry.fact(&by_id.0, context));
         live.chain(self.removed.above(Unbounded).cloned().map(Fact::Removal))
     }
 
@@ -402,7 +407,11 @@ impl Service {
 
     /// Where one stands who has everything.
     pub(crate) fn position(&self, epoch: u64) -> Position {
-        Position::new(epoch, self.order, self.hash)
+        Position {
+            epoch,
+            revision: self.order,
+            content_hash: self.hash.value(),
+        }
     }
 
     pub(crate) fn subscribers(&self) -> Arc<Vec<Arc<Subscription>>> {

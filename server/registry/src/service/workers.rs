@@ -81,7 +81,7 @@ impl Workers {
             && let Some(address) = self.by_address.get_mut(record.address())
             && address.ids.first().is_some_and(|id| **id > *record.id())
         {
-            address.paid_until = now + u64::from(record.ttl().as_millis()) + WAY_BACK;
+            address.paid_until = now + record.ttl_ms() + WAY_BACK;
         }
     }
 }

@@ -13,11 +13,12 @@ use quorate_types::instance::check_metadata;
 use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
 use super::held::Held;
+use super::open::event;
 use super::{Reporter, Session, SessionEnd};
 use crate::plane::{Changes, Standing};
 use crate::record::Record;
 use crate::service::Reading;
-use crate::view::{Position, Tombstone};
+use crate::view::Tombstone;
 
 // === impl Session ===
 
@@ -148,19 +149,15 @@ impl Session {
             let (key, record) = (key.clone(), record.clone());
             move |outcome: Result<u64, Error>| {
                 let held = state.held.lock();
-                let ack = ack_event(
-                    request_id,
-                    outcome.map(|revision| ack_of(&record, revision)),
-                );
+                let result = outcome.map(|revision| ack_of(&record, revision));
+                let ack = ack_event(request_id, result);
                 // If it was lost meanwhile, that has to be the last word.
                 mailbox.push(ack.into_iter().chain(held.eviction(&key, record.id())));
             }
         });
         if announced != Ok(false) {
-            self.answer(
-                request_id,
-                announced.map(|_| ack_of(record, record.revision())),
-            );
+            let result = announced.map(|_| ack_of(record, record.revision()));
+            self.answer(request_id, result);
         }
         drop(held);
         if let Some(previous) = &standing.displaced {
@@ -196,13 +193,8 @@ impl Session {
         self.plane
             .check_quotas(self.requester(), &key, &instance.id, register.resumes > 0)?;
         self.state.note_resumed(register.resumes);
-        let standing = self.plane.register(
-            key,
-            instance,
-            register.resumes,
-            Tenure::Session(&self.state),
-            self.requester(),
-        )?;
+        let (plane, tenure) = (&self.plane, Tenure::Session(&self.state));
+        let standing = plane.register(key, instance, register.resumes, tenure, self.requester())?;
         held.put(standing.key.clone(), standing.record.clone());
         self.update_roles(held, &standing.key);
         self.plane
@@ -237,9 +229,7 @@ impl Session {
         let id = deregister.id.as_bytes();
         let removed = self
             .plane
-            .remove(&key, id, RemovalReason::Deregistered, |_, owner| {
-                owner.is(&self.state)
-            });
+            .remove_own(&self.state, &key, id, RemovalReason::Deregistered);
         held.remove(&key, id);
         held.forget_eviction(&key, id);
         Ok(v1::SessionAck {
@@ -256,10 +246,9 @@ impl Session {
         let key = convert::service_key(subscribe.service.as_ref())?;
         self.require(|rights| rights.check_discover(&key))?;
         let holder = Holder::of(self.requester(), key.namespace());
-        let mut reading = Reading::new(&subscribe.selector, subscribe.known.map(Position::from))?
-            .of_session()
-            .knowing_standby(self.connection.is_supported)
-            .obeying_policy(self.connection.has_governance);
+        let mut reading = Reading::new(&subscribe.selector, subscribe.known)?
+            .of_session(self.connection.has_governance)
+            .knowing_standby(self.connection.is_supported);
         self.plane.admit_reading(&key, &mut reading, holder)?;
         // A change right after this is news like any other.
         let ack = v1::SessionAck {
@@ -312,7 +301,10 @@ fn ack_of(record: &Record, revision: u64) -> v1::SessionAck {
 }
 
 /// `None` if none is wanted.
-fn ack_event(request_id: u64, result: Result<v1::SessionAck, Error>) -> Option<v1::SessionEvent> {
+pub(super) fn ack_event(
+    request_id: u64,
+    result: Result<v1::SessionAck, Error>,
+) -> Option<v1::SessionEvent> {
     let ack = match result {
         Ok(ack) => v1::SessionAck { request_id, ..ack },
         Err(error) => v1::SessionAck {
@@ -322,9 +314,7 @@ fn ack_event(request_id: u64, result: Result<v1::SessionAck, Error>) -> Option<v
             ..Default::default()
         },
     };
-    (request_id != 0).then_some(v1::SessionEvent {
-        body: Some(Event::Ack(ack)),
-    })
+    (request_id != 0).then_some(event(Event::Ack(ack)))
 }
 
 fn check_not_ended(held: &Held) -> Result<(), Error> {

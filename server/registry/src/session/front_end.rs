@@ -188,11 +188,7 @@ impl Consumer {
     }
 
     fn join(&mut self, service: &Arc<ServiceKey>, roles: Roles) {
-        let Plane {
-            audiences,
-            policies,
-            ..
-        } = &*self.plane;
+        let (audiences, policies) = (&self.plane.audiences, &self.plane.policies);
         audiences.join(service, &self.connection, roles, policies);
         self.services.insert(service.clone());
     }

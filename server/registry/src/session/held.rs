@@ -9,12 +9,13 @@ use quorate_proto::v1;
 use quorate_types::{ServiceKey, Ttl};
 
 use super::Rights;
+use super::open::event;
 use crate::record::Record;
 use crate::subscription::Mailbox;
 use crate::view::Tombstone;
 
 /// The part of a session that its lock guards.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Held {
     /// Closed or expired: nothing is added any more.
     pub ended: bool,
@@ -57,17 +58,8 @@ trait Name {
 impl Held {
     pub(super) fn new() -> Self {
         Self {
-            ended: false,
-            registrations: HashSet::new(),
-            services: HashMap::new(),
-            vacated: Vec::new(),
-            ttls: BTreeMap::new(),
-            evicted: HashMap::new(),
-            evictions_lost: false,
             scheduled: u64::MAX,
-            told_interval: 0,
-            mailbox: None,
-            rights: None,
+            ..Self::default()
         }
     }
 
@@ -129,7 +121,7 @@ impl Held {
         }
         self.registrations
             .iter()
-            .filter(|r| u64::from(r.record.ttl().as_millis()) <= millis)
+            .filter(|r| r.record.ttl_ms() <= millis)
             .map(|r| (r.key.clone(), r.record.clone()))
             .take(limit)
             .collect()
@@ -216,12 +208,10 @@ impl Held {
 }
 
 fn evicted_event(key: &ServiceKey, tombstone: &Tombstone) -> v1::SessionEvent {
-    v1::SessionEvent {
-        body: Some(v1::session_event::Body::Evicted(v1::SessionEvicted {
-            service: Some(key.into()),
-            removal: Some(tombstone.into()),
-        })),
-    }
+    event(v1::session_event::Body::Evicted(v1::SessionEvicted {
+        service: Some(key.into()),
+        removal: Some(tombstone.into()),
+    }))
 }
 
 // === impl Registration ===

@@ -34,9 +34,7 @@ impl Plane {
         let done = 1 + lost.len();
         let mut has_suspects = false;
         for (key, record) in lost {
-            let removed = self.remove(&key, record.id(), RemovalReason::SessionLost, |_, owner| {
-                owner.is(state)
-            });
+            let removed = self.remove_own(state, &key, record.id(), RemovalReason::SessionLost);
             if removed.is_none() && self.is_owner(&key, record.id(), state) {
                 has_suspects = true;
                 continue;
@@ -85,11 +83,8 @@ impl Plane {
         if self.is_owner(key, id, state) || !held.remove(key, id) {
             return;
         }
-        held.evict(
-            key.clone(),
-            tombstone,
-            self.options.limits.instances_per_session,
-        );
+        let limit = self.options.limits.instances_per_session;
+        held.evict(key.clone(), tombstone, limit);
         self.tell_interval(&mut held);
     }
 

@@ -13,6 +13,7 @@ use quorate_proto::v1::session_command::Body as Command;
 use quorate_proto::v1::session_event::Body as Event;
 use quorate_types::{Error, ErrorCode, RemovalReason, ServiceKey};
 
+use super::commands::ack_event;
 use super::governance::caller_of;
 use super::held::Held;
 use super::{EVENTS_PER_MESSAGE, Rights, Session, SessionEnd, SessionState};
@@ -58,14 +59,8 @@ impl Sessions {
 
     /// Those with a connection, the oldest first.
     pub(super) fn attached(&self) -> Vec<Arc<SessionState>> {
-        let mut all: Vec<_> = self
-            .known
-            .lock()
-            .by_token
-            .values()
-            .filter(|state| state.is_attached())
-            .cloned()
-            .collect();
+        let mut all = self.all();
+        all.retain(|state| state.is_attached());
         all.sort_unstable_by_key(|state| state.id);
         all
     }
@@ -197,7 +192,7 @@ impl Session {
                     held.forget_evictions();
                 }
                 mailbox.push([plane.opened(&state, &mut held, resumed)]);
-                mailbox.push(ack_of_open(request_id));
+                mailbox.push(ack_event(request_id, Ok(v1::SessionAck::default())));
                 mailbox.push(evictions);
                 drop(held);
                 drop(known);
@@ -233,7 +228,7 @@ impl Session {
         held.mailbox = Some(mailbox.clone());
         held.rights.clone_from(&rights);
         mailbox.push([plane.opened(&state, &mut held, false)]);
-        mailbox.push(ack_of_open(request_id));
+        mailbox.push(ack_event(request_id, Ok(v1::SessionAck::default())));
         plane.schedule_session(&state, &mut held, now);
         drop(held);
         drop(known);
@@ -298,12 +293,9 @@ impl Session {
         }
         held.ended = true;
         for registration in held.take_all() {
-            self.plane.remove(
-                &registration.key,
-                registration.record.id(),
-                RemovalReason::Deregistered,
-                |_, owner| owner.is(&self.state),
-            );
+            let (key, id) = (&registration.key, registration.record.id());
+            self.plane
+                .remove_own(&self.state, key, id, RemovalReason::Deregistered);
         }
         held.forget_evictions();
         drop(held);
@@ -381,15 +373,6 @@ pub(super) fn event(body: Event) -> v1::SessionEvent {
 
 fn user(rights: Option<&dyn Rights>) -> Option<&str> {
     rights?.user()
-}
-
-fn ack_of_open(request_id: u64) -> Option<v1::SessionEvent> {
-    (request_id != 0).then(|| {
-        event(Event::Ack(v1::SessionAck {
-            request_id,
-            ..Default::default()
-        }))
-    })
 }
 
 fn check_client_text(what: &str, text: &str, min: usize) -> Result<(), Error> {

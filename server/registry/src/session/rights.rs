@@ -47,9 +47,7 @@ impl Plane {
             checked.map_err(|error| denial = Some(error)).is_err()
         });
         for (key, record) in forbidden {
-            self.remove(&key, record.id(), RemovalReason::Operator, |_, owner| {
-                owner.is(state)
-            });
+            self.remove_own(state, &key, record.id(), RemovalReason::Operator);
             held.remove(&key, record.id());
         }
         if denial.is_some() {
