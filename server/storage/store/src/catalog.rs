@@ -17,6 +17,7 @@ use rpds::RedBlackTreeMapSync;
 use crate::error::{EtcdError, StoreFault, disk};
 use crate::kinds::{self, Copies, KINDS};
 use crate::standby;
+use crate::tables::MetaTable;
 
 /// The prefix of a document's key in the metadata table.
 const ROW: &str = "catalog/";
@@ -360,11 +361,7 @@ impl Catalog {
     }
 
     /// Writes the differences from the catalog on disk; part of the caller's transaction.
-    pub(crate) fn write(
-        &self,
-        before: &Self,
-        meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    ) -> Result<(), StoreFault> {
+    pub(crate) fn write(&self, before: &Self, meta: &mut MetaTable<'_>) -> Result<(), StoreFault> {
         let action = "writing the catalog";
         for name in self.changed_since(before) {
             let row = format!("{ROW}{name}");

@@ -104,10 +104,8 @@ impl Ranges {
         if end.as_ref().is_some_and(|end| *end <= start) {
             return;
         }
-        let reaches = |end: &Option<Vec<u8>>, key: &[u8]| match end {
-            None => true,
-            Some(end) => end.as_slice() >= key,
-        };
+        let reaches =
+            |end: &Option<Vec<u8>>, key: &[u8]| end.as_deref().is_none_or(|end| end >= key);
         // Every range that starts within or right behind the new one, and the one before it if
         // that reaches the new one's start, melt into it.
         loop {
@@ -119,10 +117,7 @@ impl Ranges {
                 Some((other, other_end)) if *other >= start || reaches(other_end, &start) => {
                     let other = other.clone();
                     let other_end = self.0.remove(&other).flatten();
-                    end = match (end, other_end) {
-                        (Some(a), Some(b)) => Some(a.max(b)),
-                        _ => None,
-                    };
+                    end = end.zip(other_end).map(|(a, b)| a.max(b));
                     start = start.min(other);
                 }
                 _ => break,
@@ -133,11 +128,8 @@ impl Ranges {
 
     fn contain(&self, key: &[u8]) -> bool {
         let up_to = (Bound::Unbounded, Bound::Included(key));
-        match self.0.range::<[u8], _>(up_to).next_back() {
-            Some((_, Some(end))) => key < end.as_slice(),
-            Some((_, None)) => true,
-            None => false,
-        }
+        let last = self.0.range::<[u8], _>(up_to).next_back();
+        last.is_some_and(|(_, end)| end.as_deref().is_none_or(|end| key < end))
     }
 
     /// Whether one of `keys` is in one of the ranges.

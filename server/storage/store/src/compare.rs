@@ -71,42 +71,28 @@ impl Reader<'_> {
         revision: Revision,
         head: Option<Head>,
     ) -> Result<bool, StoreFault> {
-        match (CompareTarget::try_from(compare.target), head) {
-            (Ok(CompareTarget::Mod), _) => Ok(holds(compare, revision.main.cmp(&number(compare)))),
-            (Ok(CompareTarget::Version), Some(head)) => {
-                Ok(holds(compare, head.version.cmp(&number(compare))))
-            }
-            (Ok(CompareTarget::Create), Some(head)) => {
-                Ok(holds(compare, head.create_revision.cmp(&number(compare))))
-            }
-            (Ok(CompareTarget::Lease), Some(head)) => {
-                Ok(holds(compare, head.lease.cmp(&number(compare))))
-            }
-            _ => read_row(self.layers, revision, |record| {
-                compare_record(compare, record)
-            }),
-        }
+        let own = match (CompareTarget::try_from(compare.target), head) {
+            (Ok(CompareTarget::Mod), _) => revision.main,
+            (Ok(CompareTarget::Version), Some(head)) => head.version,
+            (Ok(CompareTarget::Create), Some(head)) => head.create_revision,
+            (Ok(CompareTarget::Lease), Some(head)) => head.lease,
+            _ => return read_row(self.layers, revision, |row| compare_record(compare, row)),
+        };
+        Ok(holds(compare, own.cmp(&number(compare))))
     }
 }
 
 fn compare_record(compare: &Compare, record: Record<'_>) -> bool {
-    let Record::Put {
-        value,
-        create_revision,
-        version,
-        lease,
-        ..
-    } = record
-    else {
+    if record.is_tombstone {
         return holds_without_key(compare);
-    };
+    }
     let order = match CompareTarget::try_from(compare.target) {
-        Ok(CompareTarget::Version) => version.cmp(&number(compare)),
-        Ok(CompareTarget::Create) => create_revision.cmp(&number(compare)),
-        Ok(CompareTarget::Lease) => lease.cmp(&number(compare)),
+        Ok(CompareTarget::Version) => record.version.cmp(&number(compare)),
+        Ok(CompareTarget::Create) => record.create_revision.cmp(&number(compare)),
+        Ok(CompareTarget::Lease) => record.lease.cmp(&number(compare)),
         Ok(CompareTarget::Value) => match &compare.target_union {
-            Some(TargetUnion::Value(wanted)) => value.cmp(&wanted[..]),
-            _ => value.cmp(&[]),
+            Some(TargetUnion::Value(wanted)) => record.value.cmp(&wanted[..]),
+            _ => record.value.cmp(&[]),
         },
         // The modification revision is in the index; an unknown target compares as equal.
         Ok(CompareTarget::Mod) | Err(_) => Ordering::Equal,
@@ -124,10 +110,8 @@ fn holds_without_key(compare: &Compare) -> bool {
 
 /// The number to compare with: 0 unless the request has the one that fits its target.
 fn number(compare: &Compare) -> i64 {
-    match (
-        CompareTarget::try_from(compare.target),
-        &compare.target_union,
-    ) {
+    let target = CompareTarget::try_from(compare.target);
+    match (target, &compare.target_union) {
         (Ok(CompareTarget::Version), Some(TargetUnion::Version(number)))
         | (Ok(CompareTarget::Create), Some(TargetUnion::CreateRevision(number)))
         | (Ok(CompareTarget::Mod), Some(TargetUnion::ModRevision(number)))

@@ -108,10 +108,7 @@ impl Defragmentation {
     /// # Errors
     /// The disk failed. The store goes on, unless its own file is damaged.
     pub fn step(&mut self) -> Result<bool, StoreFault> {
-        let (view, state) = {
-            let state = self.store.shared.state.read();
-            (Arc::clone(&state.view), state.taken_over)
-        };
+        let (view, state) = self.store.shared.view_of_state();
         if state != self.state {
             return Ok(false);
         }

@@ -33,7 +33,8 @@ pub enum GrpcCode {
 macro_rules! errors {
     ($($(#[$doc:meta])* $variant:ident = $grpc:ident, $code:ident, $message:literal;)*) => {
         /// A request was refused. The state is as if it had never been made.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
+        #[error("{}", self.message())]
         #[non_exhaustive]
         pub enum EtcdError {
             $($(#[$doc])* $variant,)*
@@ -159,14 +160,6 @@ const fn auth_code(error: AuthError) -> GrpcCode {
         _ => GrpcCode::FailedPrecondition,
     }
 }
-
-impl std::fmt::Display for EtcdError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.message())
-    }
-}
-
-impl std::error::Error for EtcdError {}
 
 /// The state on the disk can't be read or written. The node must stop: a retry would run on
 /// from a state that is not known.

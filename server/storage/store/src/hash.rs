@@ -34,12 +34,6 @@ pub(crate) fn fold(hash: u64) -> u32 {
     (hash ^ (hash >> 32)) as u32
 }
 
-/// Hashes what a reader sees, up to `revision`; [`EtcdError::Compacted`] if a compaction
-/// overtakes it. Whether compaction has deleted its rows yet makes no difference.
-pub(crate) fn hash_kv(shared: &Shared, reader: &Reader<'_>, revision: i64) -> Result<HashKv, Stop> {
-    hash_slice(shared, reader, 0..=revision, usize::MAX)
-}
-
 impl Store {
     /// Hashes the rows of these revisions, which may be compacted ones. It ends early, with a whole revision, once it has
     /// read `max_bytes`. Blocks for the disk.
@@ -58,7 +52,9 @@ impl Store {
     }
 }
 
-fn hash_slice(
+/// Hashes what a reader sees of `revisions`; [`EtcdError::Compacted`] if a compaction
+/// overtakes it. Whether compaction has deleted its rows yet makes no difference.
+pub(crate) fn hash_slice(
     shared: &Shared,
     reader: &Reader<'_>,
     revisions: RangeInclusive<i64>,
@@ -97,13 +93,8 @@ pub(crate) fn hash_state(shared: &Shared, view: &View) -> Result<u64, Stop> {
         hasher.update(name.as_bytes());
         hasher.update(content);
     }
-    hash_history(
-        &mut hasher,
-        shared,
-        &reader,
-        0..=view.standing.revision,
-        usize::MAX,
-    )?;
+    let all = 0..=view.standing.revision;
+    hash_history(&mut hasher, shared, &reader, all, usize::MAX)?;
     Ok(hasher.digest())
 }
 
@@ -145,7 +136,7 @@ fn keeps(shared: &Shared, compacted: i64, at: Revision, row: &[u8]) -> Result<bo
     if state.view.standing.compacted != compacted {
         return Err(EtcdError::Compacted.into());
     }
-    Ok(state.index.keeps(record.key(), at, compacted))
+    Ok(state.index.keeps(record.key, at, compacted))
 }
 
 #[cfg(test)]

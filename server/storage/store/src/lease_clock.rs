@@ -42,7 +42,7 @@ impl Timer {
 /// Deadlines of all leases while this node is the leader; empty otherwise.
 ///
 /// Deadlines are on the clock minus what was credited, so crediting all leases is one addition.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LeaseClock {
     primary: bool,
     /// On a standby: time does not pass, whoever leads.
@@ -61,13 +61,8 @@ pub(crate) type Inherited = (i64, Duration, Option<Duration>);
 impl LeaseClock {
     pub(crate) fn new(checkpoint_interval: Duration) -> Self {
         Self {
-            primary: false,
-            paused: false,
-            credited: Duration::ZERO,
             checkpoint_interval,
-            timers: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            checkpoints: BTreeSet::new(),
+            ..Self::default()
         }
     }
 
@@ -130,19 +125,17 @@ impl LeaseClock {
             (ttl > self.checkpoint_interval).then(|| now.saturating_add(self.checkpoint_interval));
         self.deadlines.insert((deadline, id));
         self.checkpoints.extend(next_checkpoint.map(|at| (at, id)));
-        self.timers.insert(
-            id,
-            Timer {
-                ttl,
-                deadline,
-                filed: deadline,
-                expired: false,
-                checkpointed,
-                renewed: false,
-                next_checkpoint,
-                holder: None,
-            },
-        );
+        let timer = Timer {
+            ttl,
+            deadline,
+            filed: deadline,
+            expired: false,
+            checkpointed,
+            renewed: false,
+            next_checkpoint,
+            holder: None,
+        };
+        self.timers.insert(id, timer);
     }
 
     pub(crate) fn revoked(&mut self, id: i64) {

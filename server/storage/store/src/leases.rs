@@ -247,14 +247,11 @@ impl Leases<'_> {
     pub fn become_primary(&self) {
         let leases = self.shared.leases.read();
         let mut clock = self.shared.lease_clock.lock();
-        clock.become_primary(
-            self.now(),
-            self.shared.options.lease_extension,
-            leases.iter().map(|(id, lease)| {
-                let left = (lease.remaining > 0).then(|| seconds(lease.remaining));
-                (id, seconds(lease.ttl), left)
-            }),
-        );
+        let inherited = leases.iter().map(|(id, lease)| {
+            let left = (lease.remaining > 0).then(|| seconds(lease.remaining));
+            (id, seconds(lease.ttl), left)
+        });
+        clock.become_primary(self.now(), self.shared.options.lease_extension, inherited);
     }
 
     /// This node does not lead any more: stops to keep time.

@@ -130,10 +130,9 @@ impl Layers {
         &self,
         changes: usize,
     ) -> Result<impl Iterator<Item = Result<(i64, LeaseRow), StoreFault>>, StoreFault> {
-        Ok(merged(
-            self.leases.iter()?,
-            outcomes(&self.memtable.read().leases[..changes]),
-        ))
+        let committed = self.leases.iter()?;
+        let recent = outcomes(&self.memtable.read().leases[..changes]);
+        Ok(merged(committed, recent))
     }
 
     /// Writes a copy of the memtable, and the changed alarms and documents, in the transaction that follows the commit.

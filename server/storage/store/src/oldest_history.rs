@@ -25,7 +25,7 @@ impl Store {
                 if end == Some(revision.main) {
                     continue;
                 }
-                sum += space::row_bytes(row.len()) + change_bytes(Record::decode(&row)?.key());
+                sum += space::row_bytes(row.len()) + change_bytes(Record::decode(&row)?.key);
                 if sum >= bytes {
                     if end.is_some() {
                         return Ok(end);

@@ -38,83 +38,62 @@ pub(crate) fn attributes(row: &[u8]) -> Option<Box<ConsulAttributes>> {
         .map(Box::new)
 }
 
-/// A row, borrowed from wherever it lies.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Record<'a> {
-    Put {
-        key: &'a [u8],
-        value: &'a [u8],
-        create_revision: i64,
-        version: i64,
-        lease: i64,
-    },
-    Tombstone {
-        key: &'a [u8],
-    },
+/// A row, borrowed from wherever it lies. A tombstone has only its key; the other fields are empty or 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Record<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+    pub(crate) create_revision: i64,
+    pub(crate) version: i64,
+    pub(crate) lease: i64,
+    pub(crate) is_tombstone: bool,
 }
 
 impl<'a> Record<'a> {
-    pub(crate) fn key(&self) -> &'a [u8] {
-        match self {
-            Self::Put { key, .. } | Self::Tombstone { key } => key,
+    pub(crate) fn tombstone(key: &'a [u8]) -> Self {
+        Self {
+            key,
+            is_tombstone: true,
+            ..Self::default()
+        }
+    }
+
+    /// The put that stores `kv`.
+    pub(crate) fn put(kv: &'a KeyValue) -> Self {
+        Self {
+            key: &kv.key,
+            value: &kv.value,
+            create_revision: kv.create_revision,
+            version: kv.version,
+            lease: kv.lease,
+            is_tombstone: false,
         }
     }
 
     /// The same, as if its value were empty.
     pub(crate) fn without_value(self) -> Self {
-        match self {
-            Self::Put {
-                key,
-                create_revision,
-                version,
-                lease,
-                ..
-            } => Self::Put {
-                key,
-                value: b"",
-                create_revision,
-                version,
-                lease,
-            },
-            tombstone @ Self::Tombstone { .. } => tombstone,
-        }
+        Self { value: b"", ..self }
     }
 
     /// Writes the row into `row`, replacing what it holds.
     pub(crate) fn encode(&self, row: &mut Vec<u8>) {
         row.clear();
-        match *self {
-            Self::Put {
-                key,
-                value,
-                create_revision,
-                version,
-                lease,
-            } => {
-                let numbers = [create_revision, version, lease].map(i64::cast_unsigned);
-                row.reserve(
-                    1 + numbers
-                        .iter()
-                        .map(|&n| encoded_len_varint(n))
-                        .sum::<usize>()
-                        + encoded_len_varint(key.len() as u64)
-                        + key.len()
-                        + value.len(),
-                );
-                row.put_u8(PUT);
-                for number in numbers {
-                    encode_varint(number, row);
-                }
-                encode_varint(key.len() as u64, row);
-                row.put_slice(key);
-                row.put_slice(value);
-            }
-            Self::Tombstone { key } => {
-                row.put_u8(TOMBSTONE);
-                encode_varint(key.len() as u64, row);
-                row.put_slice(key);
+        let Self { key, value, .. } = *self;
+        if self.is_tombstone {
+            row.put_u8(TOMBSTONE);
+        } else {
+            let numbers = [self.create_revision, self.version, self.lease].map(i64::cast_unsigned);
+            let number_bytes: usize = numbers.map(encoded_len_varint).iter().sum();
+            let key_bytes = encoded_len_varint(key.len() as u64) + key.len();
+            row.reserve(1 + number_bytes + key_bytes + value.len());
+            row.put_u8(PUT);
+            for number in numbers {
+                encode_varint(number, row);
             }
         }
+        encode_varint(key.len() as u64, row);
+        row.put_slice(key);
+        row.put_slice(value);
     }
 
     /// Reads a row; anything [`Self::encode`] would not write is damage.
@@ -133,12 +112,13 @@ impl<'a> Record<'a> {
                 let lease = decode_varint(&mut rest).ok()?.cast_signed();
                 let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
                 let (key, value) = rest.split_at_checked(length)?;
-                Some(Self::Put {
+                Some(Self {
                     key,
                     value,
                     create_revision,
                     version,
                     lease,
+                    is_tombstone: false,
                 })
             }
             ATTRIBUTES => {
@@ -147,7 +127,7 @@ impl<'a> Record<'a> {
             }
             TOMBSTONE => {
                 let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
-                (rest.len() == length).then_some(Self::Tombstone { key: rest })
+                (rest.len() == length).then_some(Self::tombstone(rest))
             }
             _ => None,
         }
@@ -164,30 +144,20 @@ impl<'a> Record<'a> {
         revision: Revision,
         join: impl FnOnce(&[u8], &[u8]) -> Bytes,
     ) -> KeyValue {
-        match self {
-            Self::Put {
-                key,
-                value,
-                create_revision,
-                version,
-                lease,
-            } => {
-                let both = join(key, value);
-                KeyValue {
-                    key: both.slice(..key.len()),
-                    value: both.slice(key.len()..),
-                    create_revision,
-                    mod_revision: revision.main,
-                    version,
-                    lease,
-                    consul: None,
-                }
-            }
-            Self::Tombstone { key } => KeyValue {
-                key: Bytes::copy_from_slice(key),
-                mod_revision: revision.main,
-                ..KeyValue::default()
-            },
+        let (key, value) = if self.is_tombstone {
+            (Bytes::copy_from_slice(self.key), Bytes::new())
+        } else {
+            let both = join(self.key, self.value);
+            (both.slice(..self.key.len()), both.slice(self.key.len()..))
+        };
+        KeyValue {
+            key,
+            value,
+            create_revision: self.create_revision,
+            mod_revision: revision.main,
+            version: self.version,
+            lease: self.lease,
+            consul: None,
         }
     }
 }
@@ -205,7 +175,7 @@ mod tests {
             value in prop::collection::vec(any::<u8>(), 0..300),
             create_revision in any::<i64>(), version in any::<i64>(), lease in any::<i64>(),
         ) {
-            let put = Record::Put { key: &key, value: &value, create_revision, version, lease };
+            let put = Record { key: &key, value: &value, create_revision, version, lease, is_tombstone: false };
             let mut row = Vec::new();
             put.encode(&mut row);
             prop_assert_eq!(Record::decode(&row).unwrap(), put);
@@ -214,7 +184,7 @@ mod tests {
             add_attributes(&mut row, Some(&consul));
             prop_assert_eq!(Record::decode(&row).unwrap(), put);
             prop_assert_eq!(attributes(&row), Some(Box::new(consul)));
-            let tombstone = Record::Tombstone { key: &key };
+            let tombstone = Record::tombstone(&key);
             tombstone.encode(&mut row);
             prop_assert_eq!(Record::decode(&row).unwrap(), tombstone);
         }
@@ -230,12 +200,13 @@ mod tests {
     #[test]
     fn a_truncated_row_is_damage() {
         let mut row = Vec::new();
-        Record::Put {
+        Record {
             key: b"a long key",
             value: b"",
             create_revision: 300,
             version: 1,
             lease: 0,
+            is_tombstone: false,
         }
         .encode(&mut row);
         for length in 0..row.len() {

@@ -11,7 +11,6 @@ use quorate_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, 
 use crate::compare::branch;
 use crate::error::{EtcdError, Stop};
 use crate::key_range::KeyRange;
-use crate::record::Record;
 use crate::revision::Revision;
 use crate::txn::taken;
 use crate::view::{NUMBERS_BYTES, Reader, read_row};
@@ -235,10 +234,7 @@ impl Meter<'_> {
     }
 
     fn size_of_value(&self, row: Revision) -> Result<usize, Stop> {
-        Ok(read_row(self.reader.layers, row, |record| match record {
-            Record::Put { value, .. } => value.len(),
-            Record::Tombstone { .. } => 0,
-        })?)
+        Ok(read_row(self.reader.layers, row, |row| row.value.len())?)
     }
 
     fn charge(&mut self, bytes: usize) -> Result<(), Stop> {

@@ -21,7 +21,7 @@ use crate::clock::{Clock, MonotonicClock};
 use crate::commit::Committer;
 use crate::draft::{self, Draft};
 use crate::error::{EtcdError, Stop, StoreFault, io_fault};
-use crate::hash::{HashKv, fold, hash_kv, hash_state};
+use crate::hash::{HashKv, fold, hash_slice, hash_state};
 use crate::holds::Holds;
 use crate::lease_clock::LeaseClock;
 use crate::lease_table::LeaseTable;
@@ -148,6 +148,12 @@ impl Shared {
         self.state.read().view.clone()
     }
 
+    /// The view, and at the same moment the number of states that have been taken over.
+    pub(crate) fn view_of_state(&self) -> (Arc<View>, u64) {
+        let state = self.state.read();
+        (Arc::clone(&state.view), state.taken_over)
+    }
+
     pub(crate) fn written<T>(
         &self,
         write: impl FnOnce(&mut Writer) -> Result<T, StoreFault>,
@@ -163,6 +169,15 @@ impl Shared {
         writer.is_changing = false;
         written.map_err(|fault| self.fail(&fault))
     }
+}
+
+/// That of an empty store, if `directory` has none.
+fn durable_standing_in(directory: &Path) -> Result<Standing, StoreFault> {
+    let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
+    if !draft::is_store_there(&directory)? {
+        return Ok(Standing::default());
+    }
+    Ok(tables::open(&directory, FILE, 0)?.1)
 }
 
 impl Store {
@@ -232,12 +247,7 @@ impl Store {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn durable_mark_in(directory: &Path) -> Result<AppliedMark, StoreFault> {
-        let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
-        if !draft::is_store_there(&directory)? {
-            return Ok(AppliedMark::default());
-        }
-        let (_, standing) = tables::open(&directory, FILE, 0)?;
-        Ok(standing.mark)
+        Ok(durable_standing_in(directory)?.mark)
     }
 
     /// The catalog as of the last checkpoint of the store in `directory`; empty if there is no store.
@@ -245,12 +255,7 @@ impl Store {
     /// # Errors
     /// As [`open`](Self::open).
     pub fn durable_catalog_in(directory: &Path) -> Result<Catalog, StoreFault> {
-        let directory = Directory::open(directory).map_err(io_fault("opening the directory"))?;
-        if !draft::is_store_there(&directory)? {
-            return Ok(Catalog::default());
-        }
-        let (_, standing) = tables::open(&directory, FILE, 0)?;
-        Ok(standing.catalog)
+        Ok(durable_standing_in(directory)?.catalog)
     }
 
     /// Applies committed commands, without sync; answers in order.
@@ -284,14 +289,23 @@ impl Store {
     }
 
     fn begin_snapshot(&self, receiver: Receiver) -> Result<SnapshotSource, EtcdError> {
-        let mut source = Err(EtcdError::Compacted);
-        for _ in 0..READ_ATTEMPTS {
-            source = SnapshotSource::begin(self, receiver).map_err(|stop| self.shared.refuse(stop));
-            if !matches!(source, Err(EtcdError::Compacted)) {
+        self.retried(READ_ATTEMPTS, || SnapshotSource::begin(self, receiver))
+    }
+
+    /// Reads up to `attempts` times, as long as a compaction overtakes the read.
+    fn retried<R>(
+        &self,
+        attempts: usize,
+        read: impl Fn() -> Result<R, Stop>,
+    ) -> Result<R, EtcdError> {
+        let mut result = Err(EtcdError::Compacted);
+        for _ in 0..attempts {
+            result = read().map_err(|stop| self.shared.refuse(stop));
+            if !matches!(result, Err(EtcdError::Compacted)) {
                 break;
             }
         }
-        source
+        result
     }
 
     /// Resolves when the rows compacted at `revision` are deleted. Safe to drop.
@@ -441,17 +455,12 @@ impl Store {
         read: impl Fn(&Reader<'_>, &Catalog) -> Result<R, Stop>,
     ) -> Result<R, EtcdError> {
         let attempts = if only_once { 1 } else { READ_ATTEMPTS };
-        let mut result = Err(EtcdError::Compacted);
-        for _ in 0..attempts {
+        self.retried(attempts, || {
             let view = self.shared.view();
             let reader = view.reader(&self.shared.state);
             reader.room.set(self.shared.options.most_answer_bytes);
-            result = read(&reader, &view.standing.catalog).map_err(|stop| self.shared.refuse(stop));
-            if !matches!(result, Err(EtcdError::Compacted)) {
-                break;
-            }
-        }
-        result
+            read(&reader, &view.standing.catalog)
+        })
     }
 
     /// The newest revision that can be read.
@@ -505,7 +514,7 @@ impl Store {
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
         self.read(false, |reader| {
             let at = reader.at(revision)?;
-            hash_kv(&self.shared, reader, at)
+            hash_slice(&self.shared, reader, 0..=at, usize::MAX)
         })
     }
 
@@ -516,16 +525,8 @@ impl Store {
     /// # Errors
     /// Compactions overtook it again and again, or the state can't be read.
     pub fn hash_state(&self) -> Result<u32, EtcdError> {
-        let mut hash = Err(EtcdError::Compacted);
-        for _ in 0..READ_ATTEMPTS {
-            hash = hash_state(&self.shared, &self.shared.view())
-                .map(fold)
-                .map_err(|stop| self.shared.refuse(stop));
-            if !matches!(hash, Err(EtcdError::Compacted)) {
-                break;
-            }
-        }
-        hash
+        let hash = || hash_state(&self.shared, &self.shared.view());
+        self.retried(READ_ATTEMPTS, hash).map(fold)
     }
 
     /// The leases.

@@ -24,6 +24,9 @@ pub(crate) const HOLDERS: TableDefinition<'static, i64, &'static str> =
 pub(crate) const META: TableDefinition<'static, &'static str, &'static [u8]> =
     TableDefinition::new("meta");
 
+/// [`META`], open for writing.
+pub(crate) type MetaTable<'a> = redb::Table<'a, &'static str, &'static [u8]>;
+
 /// [`META`]: what the file is, and in which format.
 const SCHEMA: &str = "schema";
 const SCHEMA_MAGIC: &[u8; 8] = b"quorstor";
@@ -113,20 +116,14 @@ impl Standing {
     }
 
     /// Writes the alarms' row; part of the caller's transaction.
-    pub(crate) fn write_alarms(
-        &self,
-        meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    ) -> Result<(), StoreFault> {
+    pub(crate) fn write_alarms(&self, meta: &mut MetaTable<'_>) -> Result<(), StoreFault> {
         meta.insert(ALARMS, &self.alarms.encode()[..])
             .map_err(disk("writing the alarms"))?;
         Ok(())
     }
 
     /// Writes the row, without alarms and catalog; part of the caller's transaction.
-    pub(crate) fn write(
-        &self,
-        meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    ) -> Result<(), StoreFault> {
+    pub(crate) fn write(&self, meta: &mut MetaTable<'_>) -> Result<(), StoreFault> {
         meta.insert(STANDING, &self.encode()[..])
             .map_err(disk("writing the applied index"))?;
         Ok(())
@@ -146,10 +143,7 @@ pub(crate) fn received(db: &Database) -> Result<u64, StoreFault> {
 }
 
 /// Writes the last log entry of the snapshot the state began with, or 0; part of the caller's transaction.
-pub(crate) fn write_received(
-    meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-    index: u64,
-) -> Result<(), StoreFault> {
+pub(crate) fn write_received(meta: &mut MetaTable<'_>, index: u64) -> Result<(), StoreFault> {
     meta.insert(RECEIVED, &index.to_le_bytes()[..])
         .map_err(disk("writing the store's origin"))?;
     Ok(())
@@ -161,9 +155,7 @@ fn decode_schema(row: &[u8]) -> Option<u32> {
 }
 
 /// Writes the format's number; part of the caller's transaction.
-pub(crate) fn raise_schema(
-    meta: &mut redb::Table<'_, &'static str, &'static [u8]>,
-) -> Result<(), StoreFault> {
+pub(crate) fn raise_schema(meta: &mut MetaTable<'_>) -> Result<(), StoreFault> {
     let schema = [&SCHEMA_MAGIC[..], &SCHEMA_VERSION.to_le_bytes()].concat();
     meta.insert(SCHEMA, &schema[..])
         .map_err(disk("writing the schema"))?;

@@ -218,27 +218,20 @@ impl Writing<'_> {
         if consul.is_some() {
             consul::mark_attributes(&mut self.standing.catalog);
         }
-        let Head {
-            revision,
-            create_revision,
-            version,
+        let (revision, lease) = (head.revision, head.lease);
+        let kv = KeyValue {
+            key,
+            value,
+            create_revision: head.create_revision,
+            mod_revision: revision.main,
+            version: head.version,
             lease,
-            ..
-        } = head;
-        self.write_row(
-            revision,
-            Record::Put {
-                key: &key,
-                value: &value,
-                create_revision,
-                version,
-                lease,
-            },
-            consul.as_deref(),
-        );
+            consul,
+        };
+        self.write_row(revision, Record::put(&kv), kv.consul.as_deref());
         let old_lease = old.map_or(0, |old| old.lease);
         if old_lease != lease {
-            self.leases.write().reattach(&key, old_lease, lease);
+            self.leases.write().reattach(&kv.key, old_lease, lease);
         }
         // Most commands make one.
         if self.changes.is_empty() {
@@ -247,15 +240,7 @@ impl Writing<'_> {
         self.changes.push(Change {
             event: Event {
                 r#type: EventType::Put.into(),
-                kv: Some(KeyValue {
-                    key,
-                    value,
-                    create_revision,
-                    mod_revision: revision.main,
-                    version,
-                    lease,
-                    consul,
-                }),
+                kv: Some(kv),
                 prev_kv: None,
             },
             previous: old.map(|old| old.revision),
@@ -301,7 +286,7 @@ impl Writing<'_> {
 
     pub(crate) fn delete(&mut self, key: Bytes, head: Head) {
         let revision = self.next_revision();
-        self.write_row(revision, Record::Tombstone { key: &key }, None);
+        self.write_row(revision, Record::tombstone(&key), None);
         // As in etcd, a watcher's previous version is the one before this whole revision.
         let previous = if head.revision.main == revision.main {
             self.state.read().index.before(&key, revision.main)

@@ -4,7 +4,6 @@ use quorate_proto::mvccpb::KeyValue;
 
 use super::{MAX_PAGE_BYTES, VisibleKeys, separator, with_prefix};
 use crate::error::{EtcdError, StoreFault};
-use crate::record::Record;
 use crate::revision::Revision;
 use crate::store::Store;
 use crate::view::{Reader, read_row};
@@ -140,24 +139,12 @@ impl Store {
 
 impl Reader<'_> {
     pub(super) fn key_version(&self, revision: Revision) -> Result<KeyVersion, StoreFault> {
-        read_row(self.layers, revision, |record| match record {
-            Record::Put {
-                value,
-                create_revision,
-                version,
-                lease,
-                ..
-            } => KeyVersion {
-                revision: revision.main,
-                create_revision,
-                version,
-                lease,
-                size: value.len(),
-            },
-            Record::Tombstone { .. } => KeyVersion {
-                revision: revision.main,
-                ..KeyVersion::default()
-            },
+        read_row(self.layers, revision, |record| KeyVersion {
+            revision: revision.main,
+            create_revision: record.create_revision,
+            version: record.version,
+            lease: record.lease,
+            size: record.value.len(),
         })
     }
 }

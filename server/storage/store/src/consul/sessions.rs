@@ -104,10 +104,8 @@ impl Writing<'_> {
         self.grant_lease(&grant, user)?;
         let catalog = &mut self.standing.catalog;
         session.create_index = catalog.version() + 1;
-        catalog.advance_quietly(vec![(
-            session_name(grant.id),
-            Some(session.encode_to_vec()),
-        )]);
+        let document = (session_name(grant.id), Some(session.encode_to_vec()));
+        catalog.advance_quietly(vec![document]);
         Ok(())
     }
 

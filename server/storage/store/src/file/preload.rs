@@ -30,11 +30,7 @@ impl Store {
     /// [`Self::preload_put`].
     #[must_use]
     pub fn preload_txn(&self, request: &TxnRequest) -> Option<impl Send + use<>> {
-        let TxnRequest {
-            compare,
-            success,
-            failure,
-        } = request;
+        let (compare, success, failure) = (&request.compare, &request.success, &request.failure);
         let mut operations = success.iter().chain(failure);
         let is_small = compare.len().max(success.len()).max(failure.len())
             <= self.shared.options.max_txn_ops

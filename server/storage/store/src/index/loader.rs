@@ -38,25 +38,16 @@ impl Loader {
     pub(crate) fn add(&mut self, revision: Revision, row: &[u8]) -> Result<(), StoreFault> {
         self.row_bytes += space::row_bytes(row.len());
         let record = Record::decode(row)?;
-        let head = match record {
-            Record::Put {
-                value,
-                create_revision,
-                version,
-                lease,
-                ..
-            } => Some(Head {
-                revision,
-                create_revision,
-                version,
-                lease,
-                value_bytes: value_bytes(value),
-            }),
-            Record::Tombstone { .. } => None,
-        };
+        let head = (!record.is_tombstone).then(|| Head {
+            revision,
+            create_revision: record.create_revision,
+            version: record.version,
+            lease: record.lease,
+            value_bytes: value_bytes(record.value),
+        });
         let Batch { keys, changes } = &mut self.batch;
         let start = keys.len();
-        keys.extend_from_slice(record.key());
+        keys.extend_from_slice(record.key);
         changes.push((start..keys.len(), revision, head));
         if keys.len() + size_of_val(&changes[..]) >= BATCH_BYTES {
             let (batch, index) = (mem::take(&mut self.batch), self.inserted());

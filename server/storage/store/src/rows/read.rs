@@ -94,10 +94,7 @@ impl Rows {
         let first = match start {
             Bound::Unbounded => Revision::new(0, 0),
             Bound::Included(first) => first,
-            Bound::Excluded(Revision {
-                main,
-                sub: u32::MAX,
-            }) => Revision::new(main + 1, 0),
+            Bound::Excluded(after) if after.sub == u32::MAX => Revision::new(after.main + 1, 0),
             Bound::Excluded(Revision { main, sub }) => Revision::new(main, sub + 1),
         };
         let singles = self.singles.range::<&RowKey>(&first.row_key()..);
@@ -128,11 +125,7 @@ impl<'a> Cursor<'a> {
         let Some((block, fragment)) = self.next_fragment(first)? else {
             return Ok(None);
         };
-        let Fragment {
-            revision,
-            bytes,
-            mut rest,
-        } = fragment;
+        let (revision, bytes, mut rest) = (fragment.revision, fragment.bytes, fragment.rest);
         if rest == 0 {
             return Ok(Some((revision, Row::Packed(block, bytes))));
         }

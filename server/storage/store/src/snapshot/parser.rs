@@ -226,7 +226,7 @@ impl Contents {
                     }
                     match Record::decode(&row.record) {
                         Err(_) => return damage("cannot decode a row"),
-                        Ok(Record::Put { version, .. }) if version > MAX_REVISION => {
+                        Ok(record) if record.version > MAX_REVISION => {
                             return damage("a row has an invalid version");
                         }
                         Ok(_) => {}

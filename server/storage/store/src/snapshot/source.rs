@@ -66,10 +66,7 @@ impl SnapshotSource {
     pub(crate) fn begin(store: &Store, receiver: Receiver) -> Result<Self, Stop> {
         // Before the view: what it has stays from now on.
         let hold = CompactionHold::for_snapshot(store)?;
-        let (view, state) = {
-            let state = store.shared.state.read();
-            (Arc::clone(&state.view), state.taken_over)
-        };
+        let (view, state) = store.shared.view_of_state();
         if receiver != Receiver::Member {
             view.reader(&store.shared.state).if_complete()?;
         }
@@ -246,7 +243,7 @@ impl SnapshotSource {
     fn is_kept(&self, at: Revision, record: &[u8]) -> Result<bool, Stop> {
         let record = crate::record::Record::decode(record)?;
         let state = self.state()?;
-        Ok(state.index.keeps(record.key(), at, self.compacted))
+        Ok(state.index.keeps(record.key, at, self.compacted))
     }
 
     /// What is applied by now, if it is still the state it began with.

@@ -76,20 +76,18 @@ pub(crate) fn watcher(
     } else {
         Mode::Lagging { next: start }
     };
-    Ok((
-        id,
-        Watcher {
-            range,
-            filters,
-            prev_kv: request.prev_kv,
-            fragment: request.fragment,
-            progress_notify: request.progress_notify,
-            start,
-            mode,
-            incarnation: queue.incarnations,
-            quiet: true,
-        },
-    ))
+    let watcher = Watcher {
+        range,
+        filters,
+        prev_kv: request.prev_kv,
+        fragment: request.fragment,
+        progress_notify: request.progress_notify,
+        start,
+        mode,
+        incarnation: queue.incarnations,
+        quiet: true,
+    };
+    Ok((id, watcher))
 }
 
 /// The answer to a create request: the watcher's id, or why there is none.

@@ -55,11 +55,11 @@ impl Collector<'_> {
 
     fn add(&mut self, revision: Revision, row: &[u8]) -> Result<(), StoreFault> {
         let record = Record::decode(row)?;
-        let kind = match record {
-            Record::Put { .. } => EventType::Put,
-            Record::Tombstone { .. } => EventType::Delete,
+        let kind = match record.is_tombstone {
+            true => EventType::Delete,
+            false => EventType::Put,
         };
-        let key = record.key();
+        let key = record.key;
         if !self.watcher.range.contains(key) || !self.watcher.filters.pass(kind) {
             return Ok(());
         }

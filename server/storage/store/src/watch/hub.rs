@@ -24,6 +24,7 @@ pub(crate) struct Hub {
 }
 
 /// The hub's content, behind its lock.
+#[derive(Default)]
 pub(super) struct Known {
     /// Everything up to this revision has been handed out.
     pub(super) revision: i64,
@@ -40,10 +41,7 @@ impl Hub {
         Self {
             known: Mutex::new(Known {
                 revision,
-                streams: 0,
-                inboxes: BTreeMap::new(),
-                interests: Interests::default(),
-                waiting: BTreeMap::new(),
+                ..Known::default()
             }),
         }
     }
@@ -137,15 +135,13 @@ impl Known {
 
     /// Registers a live watcher.
     pub(super) fn insert(&mut self, id: i64, watcher: &Watcher, inbox: &Arc<Inbox>) {
-        self.interests.insert(
-            &watcher.range,
-            (inbox.number, id),
-            Live {
-                inbox: inbox.clone(),
-                filters: watcher.filters,
-                start: watcher.start,
-            },
-        );
+        let live = Live {
+            inbox: inbox.clone(),
+            filters: watcher.filters,
+            start: watcher.start,
+        };
+        self.interests
+            .insert(&watcher.range, (inbox.number, id), live);
     }
 
     /// Removes a watcher that is live.

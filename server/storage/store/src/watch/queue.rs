@@ -45,19 +45,12 @@ pub(crate) enum Picks {
 }
 
 impl Picks {
-    pub(crate) fn iter(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = usize> {
         let picks = match self {
             Self::One(pick) => std::slice::from_ref(pick),
             Self::Many(picks) => picks,
         };
         picks.iter().map(|&pick| pick as usize)
-    }
-
-    fn len(&self) -> usize {
-        match self {
-            Self::One(_) => 1,
-            Self::Many(picks) => picks.len(),
-        }
     }
 }
 
@@ -264,12 +257,12 @@ impl Queue {
         let mut taken = Vec::new();
         let mut next = Some(first);
         while let Some(delivery) = next {
-            events += delivery.picks.len();
+            events += delivery.picks.iter().len();
             bytes += delivery.size();
             taken.push(delivery);
             next = self.take_change_if(|following| {
                 following.id == id
-                    && events + following.picks.len() <= limits.response_events
+                    && events + following.picks.iter().len() <= limits.response_events
                     && bytes + following.size() <= limits.response_bytes
             });
         }

@@ -19,12 +19,8 @@ pub(crate) fn previous_of(
 ) -> Result<Option<KeyValue>, StoreFault> {
     let before = event.kv.as_ref().map_or(0, |kv| kv.mod_revision) - 1;
     let kept = previous.filter(|_| before >= view.standing.compacted);
-    kept.map(|previous| {
-        read_row(&view.layers, previous, |record| {
-            record.to_key_value(previous)
-        })
-    })
-    .transpose()
+    let read = |at| read_row(&view.layers, at, |record| record.to_key_value(at));
+    kept.map(read).transpose()
 }
 
 fn changes(deliveries: &[Delivery]) -> impl Iterator<Item = &Change> {
@@ -71,22 +67,22 @@ pub(crate) fn of_events(id: i64, revision: i64, events: Vec<Event>) -> WatchResp
 /// Splits a response that is larger than `limit` bytes, if its watcher allows it; all parts but
 /// the last say that more follow.
 pub(crate) fn fragments(
-    response: WatchResponse,
+    mut response: WatchResponse,
     fragment: bool,
     limit: usize,
 ) -> Vec<WatchResponse> {
     if !fragment || response.events.len() < 2 || response.encoded_len() <= limit {
         return vec![response];
     }
+    let events = std::mem::take(&mut response.events);
     let empty = WatchResponse {
-        events: Vec::new(),
         fragment: true,
-        ..response.clone_header()
+        ..response
     };
     let mut parts = Vec::new();
     let mut size = empty.encoded_len();
     let mut part = empty.clone();
-    for event in response.events {
+    for event in events {
         // Tag and length of an event in its list take no more than this.
         let length = event.encoded_len() + 11;
         if !part.events.is_empty() && size + length > limit {
@@ -99,26 +95,6 @@ pub(crate) fn fragments(
     part.fragment = false;
     parts.push(part);
     parts
-}
-
-trait CloneHeader {
-    fn clone_header(&self) -> Self;
-}
-
-impl CloneHeader for WatchResponse {
-    /// Everything but the events.
-    fn clone_header(&self) -> Self {
-        Self {
-            header: self.header,
-            watch_id: self.watch_id,
-            created: self.created,
-            canceled: self.canceled,
-            compact_revision: self.compact_revision,
-            cancel_reason: self.cancel_reason.clone(),
-            fragment: self.fragment,
-            events: Vec::new(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -17,7 +17,6 @@ use super::history::Read;
 use super::queue::{Delivery, Mode, Next, Queue, Watcher};
 use super::response;
 use crate::error::StoreFault;
-use crate::range::header;
 use crate::store::{Shared, Store};
 
 /// What a stream may hold.
@@ -208,10 +207,8 @@ impl WatchStream {
         let mut queue = self.inbox.queue.lock();
         let revision = known.revision;
         let made = create::watcher(request, &mut queue, revision, &self.inbox.limits);
-        self.answer(
-            &mut queue,
-            create::answer(made.as_ref().map(|(id, _)| *id).map_err(|e| *e), revision),
-        )?;
+        let id = made.as_ref().map(|(id, _)| *id).map_err(|e| *e);
+        self.answer(&mut queue, create::answer(id, revision))?;
         if let Ok((id, watcher)) = made {
             match watcher.mode {
                 Mode::Live => known.insert(id, &watcher, &self.inbox),
@@ -231,16 +228,12 @@ impl WatchStream {
         if watcher.mode == Mode::Live {
             known.remove(id, &watcher, &self.inbox);
         }
-        self.answer(
-            &mut queue,
-            WatchResponse {
-                header: header(known.revision),
-                watch_id: id,
-                canceled: true,
-                cancel_reason: reason.to_owned(),
-                ..WatchResponse::default()
-            },
-        )
+        let response = WatchResponse {
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..response::of_events(id, known.revision, Vec::new())
+        };
+        self.answer(&mut queue, response)
     }
 
     /// Call it at every progress interval (etcd's is 10 min, with jitter): a watcher that asked
@@ -372,11 +365,9 @@ impl WatchStream {
             Read::Compacted(compacted) => {
                 queue.remove(id);
                 return Look::Response(WatchResponse {
-                    header: header(known.revision),
-                    watch_id: id,
                     canceled: true,
                     compact_revision: compacted,
-                    ..WatchResponse::default()
+                    ..response::of_events(id, known.revision, Vec::new())
                 });
             }
         };
@@ -410,13 +401,7 @@ impl WatchStream {
         }
         let revision = known.revision;
         let complete = |watcher: &Watcher| watcher.start <= revision + 1;
-        let told = |id| {
-            Look::Response(WatchResponse {
-                header: header(revision),
-                watch_id: id,
-                ..WatchResponse::default()
-            })
-        };
+        let told = |id| Look::Response(response::of_events(id, revision, Vec::new()));
         while let Some(id) = queue.progress_due.pop_first() {
             if queue.watchers.get(&id).is_some_and(complete) {
                 return told(id);

@@ -115,14 +115,10 @@ impl Pass {
                 for row in rows.rows {
                     let at = Revision::new(row.main, row.sub);
                     let record = Record::decode(&row.record)?;
-                    let is_delete = matches!(record, Record::Tombstone { .. });
-                    let value = match record {
-                        Record::Put { value, .. } => value,
-                        Record::Tombstone { .. } => &[],
-                    };
+                    let is_delete = record.is_tombstone;
                     let entry = record.without_value().to_key_value(at);
                     let entry = KeyValue {
-                        value: row.record.slice_ref(value),
+                        value: row.record.slice_ref(record.value),
                         mod_revision: if is_delete { 0 } else { at.main },
                         consul: attributes(&row.record),
                         ..entry
@@ -169,17 +165,11 @@ impl Pass {
         ];
         fill(&mut writer, AUTH, settings);
         let users = auth.users.iter();
-        fill(
-            &mut writer,
-            USERS,
-            users.map(|user| (&user.name, user.encode_to_vec())),
-        );
+        let users = users.map(|user| (&user.name, user.encode_to_vec()));
+        fill(&mut writer, USERS, users);
         let roles = auth.roles.iter();
-        fill(
-            &mut writer,
-            ROLES,
-            roles.map(|role| (&role.name, role.encode_to_vec())),
-        );
+        let roles = roles.map(|role| (&role.name, role.encode_to_vec()));
+        fill(&mut writer, ROLES, roles);
 
         let head = head.encode_to_vec();
         let slices = head.chunks(HEAD_SLICE).enumerate();

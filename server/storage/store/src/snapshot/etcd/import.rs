@@ -348,16 +348,10 @@ impl History {
         let key = &entry.key[..];
         let record = if is_delete {
             self.live.remove(&xxh3_64(key));
-            Record::Tombstone { key }
+            Record::tombstone(key)
         } else {
             self.live.insert(xxh3_64(key));
-            Record::Put {
-                key,
-                value: &entry.value,
-                create_revision: entry.create_revision,
-                version: entry.version,
-                lease: entry.lease,
-            }
+            Record::put(&entry)
         };
         let mut row = Vec::new();
         record.encode(&mut row);
