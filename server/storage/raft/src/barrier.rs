@@ -230,7 +230,7 @@ impl ReadIndex {
 }
 
 /// Why a member that has stopped gives no answers.
-fn down(fault: &FaultCell) -> ProposeError {
+pub(crate) fn down(fault: &FaultCell) -> ProposeError {
     let fault = fault.get();
     fault.map_or(ProposeError::Stopped, ProposeError::Fault)
 }

@@ -218,31 +218,25 @@ impl NodeConfig {
 
     /// openraft's own configuration.
     pub(crate) fn openraft(&self) -> Result<openraft::Config, RaftFault> {
+        let invalid = |why: &str| Err(RaftFault::InvalidConfig(why.to_owned()));
         if self.cluster_id == 0 || self.member_id == 0 {
-            return Err(RaftFault::InvalidConfig(
-                "cluster id and member id must not be 0".to_owned(),
-            ));
+            return invalid("cluster id and member id must not be 0");
         }
         if let Founding::Together(members) = &self.founding
             && !members.contains_key(&self.member_id)
         {
-            return Err(RaftFault::InvalidConfig(
-                "this member is not one of the cluster's initial members".to_owned(),
-            ));
+            return invalid("this member is not one of the cluster's initial members");
         }
         let propose = &self.limits.propose;
         if propose.batches_in_flight == 0
             || propose.batch_commands == 0
             || self.limits.apply.batch_entries == 0
         {
-            return Err(RaftFault::InvalidConfig(
-                "batch limits must be greater than 0".to_owned(),
-            ));
+            return invalid("batch limits must be greater than 0");
         }
         if self.timing.heartbeat.is_zero() || self.timing.election < 2 * self.timing.heartbeat {
-            return Err(RaftFault::InvalidConfig(
-                "the heartbeat interval must be greater than 0 and at most half the election timeout".to_owned(),
-            ));
+            let why = "the heartbeat interval must be greater than 0 and at most half the election timeout";
+            return invalid(why);
         }
         let election = self.timing.election.as_millis() as u64;
         let config = openraft::Config {

@@ -74,10 +74,6 @@ pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, Unreadable> {
 }
 
 pub(crate) fn encode_entry(entry: &Entry) -> Vec<u8> {
-    entry_to_wire(entry).encode_to_vec()
-}
-
-fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => None,
         EntryPayload::Normal(payload) => Some(WirePayload::Batch(payload.encoded().clone())),
@@ -85,17 +81,12 @@ fn entry_to_wire(entry: &Entry) -> wire::LogEntry {
             Some(WirePayload::Membership(membership_to_wire(membership)))
         }
     };
-    wire::LogEntry {
-        id: Some(log_id_to_wire(&entry.log_id)),
-        payload,
-    }
+    let id = Some(log_id_to_wire(&entry.log_id));
+    wire::LogEntry { id, payload }.encode_to_vec()
 }
 
 pub(crate) fn decode_entry(bytes: Bytes) -> Result<Entry, Unreadable> {
-    entry_from_wire(decode("a log entry", bytes)?)
-}
-
-fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Unreadable> {
+    let entry: wire::LogEntry = decode("a log entry", bytes)?;
     let id = entry
         .id
         .ok_or_else(|| Unreadable::new("a log entry", "the id is missing"))?;
@@ -140,10 +131,8 @@ pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, Unreadable> {
 }
 
 pub(crate) fn encode_truncation(after: Option<&LogId>) -> Vec<u8> {
-    let truncation = wire::Truncation {
-        after: after.map(log_id_to_wire),
-    };
-    truncation.encode_to_vec()
+    let after = after.map(log_id_to_wire);
+    wire::Truncation { after }.encode_to_vec()
 }
 
 pub(crate) fn decode_truncation(bytes: &[u8]) -> Result<Option<LogId>, Unreadable> {
@@ -152,28 +141,14 @@ pub(crate) fn decode_truncation(bytes: &[u8]) -> Result<Option<LogId>, Unreadabl
 }
 
 /// Whose log it is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
-    /// The cluster.
-    pub cluster_id: u64,
-    /// The member of it.
-    pub member_id: u64,
-}
+pub type Identity = wire::LogIdentity;
 
 pub(crate) fn encode_identity(identity: Identity) -> Vec<u8> {
-    let identity = wire::LogIdentity {
-        cluster_id: identity.cluster_id,
-        member_id: identity.member_id,
-    };
     identity.encode_to_vec()
 }
 
 pub(crate) fn decode_identity(bytes: &[u8]) -> Result<Identity, Unreadable> {
-    let identity: wire::LogIdentity = decode("the log's identity", Bytes::copy_from_slice(bytes))?;
-    Ok(Identity {
-        cluster_id: identity.cluster_id,
-        member_id: identity.member_id,
-    })
+    decode("the log's identity", Bytes::copy_from_slice(bytes))
 }
 
 /// How far the state is applied, and who belongs to the cluster there. Stored with the state, in its transactions.

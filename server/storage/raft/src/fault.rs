@@ -45,12 +45,12 @@ impl Fault {
 }
 
 /// Holds the first fault reported. A cheap handle.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct FaultCell {
     shared: Arc<Shared>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Shared {
     first: watch::Sender<Option<Fault>>,
     /// Whether there is one, for asking on every request.
@@ -58,16 +58,6 @@ struct Shared {
 }
 
 impl FaultCell {
-    pub(crate) fn new() -> Self {
-        let shared = Shared {
-            first: watch::Sender::new(None),
-            is_set: AtomicBool::new(false),
-        };
-        Self {
-            shared: Arc::new(shared),
-        }
-    }
-
     /// Keeps the fault if it is the first.
     pub(crate) fn report(&self, fault: Fault) {
         self.shared.first.send_if_modified(|first| {
@@ -108,7 +98,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_fault_is_kept_and_told() {
-        let cell = FaultCell::new();
+        let cell = FaultCell::default();
         assert!(cell.get().is_none());
         let waiting = tokio::spawn({
             let cell = cell.clone();

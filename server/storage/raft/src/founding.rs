@@ -48,15 +48,19 @@ pub(crate) fn on_state(
     begin(config.cluster_id, store, members)
 }
 
+/// The membership in which all of `members` vote.
+pub(crate) fn all_voting(members: BTreeMap<u64, Member>) -> Result<Membership, RaftFault> {
+    let voters = vec![members.keys().copied().collect()];
+    Membership::new(voters, members).map_err(|error| RaftFault::InvalidConfig(error.to_string()))
+}
+
 /// Puts the state at the beginning of a new cluster's log, durably.
 fn begin(
     cluster_id: u64,
     store: &Store,
     members: BTreeMap<u64, Member>,
 ) -> Result<AppliedState, RaftFault> {
-    let voters = members.keys().copied().collect();
-    let membership = Membership::new(vec![voters], members)
-        .map_err(|error| RaftFault::InvalidConfig(error.to_string()))?;
+    let membership = all_voting(members)?;
     let nobody = LeaderId {
         term: 0,
         node_id: 0,
@@ -86,10 +90,13 @@ pub fn members_in(mark: &AppliedMark) -> Result<BTreeMap<u64, Member>, RaftFault
     Ok(members.map(|(&id, member)| (id, member.clone())).collect())
 }
 
-fn read(mark: &AppliedMark) -> Result<(Option<u64>, AppliedState), RaftFault> {
-    encoding::decode_applied(&mark.raft_state).map_err(|error| RaftFault::Damaged {
-        what: format!("the store's position in the log: {error}"),
-    })
+pub(crate) fn read(mark: &AppliedMark) -> Result<(Option<u64>, AppliedState), RaftFault> {
+    encoding::decode_applied(&mark.raft_state).map_err(damaged_position)
+}
+
+pub(crate) fn damaged_position(why: impl std::fmt::Display) -> RaftFault {
+    let what = format!("the store's position in the log: {why}");
+    RaftFault::Damaged { what }
 }
 
 /// Makes what a member of a lost cluster has the beginning of a new one, which has this configuration's ids and no
@@ -129,7 +136,7 @@ fn rename(from: &Path, to: &Path) -> io::Result<()> {
         .map_or(Ok(()), |parent| fs::File::open(parent)?.sync_all())
 }
 
-fn failed(action: &'static str, path: &Path, source: io::Error) -> RaftFault {
+pub(crate) fn failed(action: &'static str, path: &Path, source: io::Error) -> RaftFault {
     RaftFault::Log(WalError::Io {
         action,
         path: path.to_owned(),
@@ -137,16 +144,10 @@ fn failed(action: &'static str, path: &Path, source: io::Error) -> RaftFault {
     })
 }
 
-fn lost_config(config: &NodeConfig, lost: Identity) -> NodeConfig {
-    NodeConfig {
-        cluster_id: lost.cluster_id,
-        member_id: lost.member_id,
-        ..config.clone()
-    }
-}
-
 fn open_lost(config: &NodeConfig, lost: Identity) -> Result<Recovered, RaftFault> {
-    log::open(log::directory(&config.wal_dir)?, &lost_config(config, lost))
+    let mut config = config.clone();
+    (config.cluster_id, config.member_id) = (lost.cluster_id, lost.member_id);
+    log::open(log::directory(&config.wal_dir)?, &config)
 }
 
 /// Whether the log is still the lost cluster's.

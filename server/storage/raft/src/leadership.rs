@@ -26,7 +26,7 @@ use crate::vigil::Contact;
 const CONFIRM_AGAIN: Duration = Duration::from_millis(50);
 
 /// What this member knows of its own leadership. Terms begin at 1; 0 stands for none.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Leadership {
     member_id: u64,
     /// The term this member's newest vote made it the leader of.
@@ -51,14 +51,7 @@ impl Leadership {
     pub(crate) fn new(member_id: u64) -> Self {
         Self {
             member_id,
-            voted: AtomicU64::new(0),
-            ready: AtomicU64::new(0),
-            membership: Mutex::default(),
-            alone: AtomicBool::new(false),
-            committed: AtomicU64::new(0),
-            term: AtomicU64::new(0),
-            leader_changes: AtomicU64::new(0),
-            became_ready: Notify::new(),
+            ..Self::default()
         }
     }
 

@@ -272,11 +272,8 @@ impl Shared {
                 batch.push(kind::COMMITTED, &encoding::encode_log_id(committed));
             }
             batch.push(kind::PURGED, &encoding::encode_log_id(&upto));
-            (
-                batch,
-                state.index.position(upto.index + 1),
-                state.index.oldest(),
-            )
+            let replayed = state.index.position(upto.index + 1);
+            (batch, replayed, state.index.oldest())
         };
         // The log lets go only once what was appended before is durable.
         let kept = self.append_relaxed(batch).await?;
@@ -292,10 +289,17 @@ impl Shared {
     }
 
     /// Remembers the failure before openraft hears of it, so that callers learn the cause.
-    fn failed(&self, error: WalError) -> io::Error {
-        self.fault.report(Fault::Log(error.clone()));
-        io::Error::other(error)
+    fn checked<T>(&self, result: Result<T, WalError>) -> io::Result<T> {
+        reported(&self.fault, result)
     }
+}
+
+/// A failure of the log stops the member.
+fn reported<T>(fault: &FaultCell, result: Result<T, WalError>) -> io::Result<T> {
+    result.map_err(|error| {
+        fault.report(Fault::Log(error.clone()));
+        io::Error::other(error)
+    })
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {
@@ -327,14 +331,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // The core waits for it, unless it was stopped.
             let _ = flushed.send(result);
         });
-        shared
-            .append(record, completion)
-            .await
-            .map_err(|error| shared.failed(error))?;
-        is_flushed
-            .await
-            .unwrap_or(Err(WalError::Closed))
-            .map_err(|error| shared.failed(error))?;
+        shared.checked(shared.append(record, completion).await)?;
+        shared.checked(is_flushed.await.unwrap_or(Err(WalError::Closed)))?;
         let mut state = shared.state.lock();
         state.vote = Some(*vote);
         state.promise.voted();
@@ -351,20 +349,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let shared = &self.shared;
         // Before the state machine is told.
         shared.leadership.commits(committed.index);
-        shared
-            .append_relaxed(record)
-            .await
-            .map_err(|error| shared.failed(error))?;
+        shared.checked(shared.append_relaxed(record).await)?;
         let must_release = {
             let mut state = shared.state.lock();
             state.committed = Some(committed);
             state.must_release
         };
         if must_release {
-            shared
-                .release()
-                .await
-                .map_err(|error| shared.failed(error))?;
+            shared.checked(shared.release().await)?;
         }
         Ok(())
     }
@@ -391,20 +383,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             batch.push(kind::ENTRY, &encoding::encode_entry(entry));
         }
-        let completion = {
-            let fault = shared.fault.clone();
-            Box::new(move |result: Result<(), WalError>| {
-                let result = result.map_err(|error| {
-                    fault.report(Fault::Log(error.clone()));
-                    io::Error::other(error)
-                });
-                callback.io_completed(result);
-            })
-        };
-        let appended = shared
-            .append(batch, completion)
-            .await
-            .map_err(|error| shared.failed(error))?;
+        let fault = shared.fault.clone();
+        let completion = Box::new(move |result| callback.io_completed(reported(&fault, result)));
+        let appended = shared.checked(shared.append(batch, completion).await)?;
         let flushed = shared.wal.flushed();
         let mut state = shared.state.lock();
         for (entry, position) in entries.into_iter().zip(appended.positions) {
@@ -416,14 +397,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> Result<(), io::Error> {
         let shared = &self.shared;
-        let record = Batch::one(
-            kind::TRUNCATION,
-            &encoding::encode_truncation(last.as_ref()),
-        );
-        shared
-            .append_relaxed(record)
-            .await
-            .map_err(|error| shared.failed(error))?;
+        let truncation = encoding::encode_truncation(last.as_ref());
+        let record = Batch::one(kind::TRUNCATION, &truncation);
+        shared.checked(shared.append_relaxed(record).await)?;
         // What is cut off may hold a membership; which one counts now is for openraft to say.
         shared.leadership.membership_unknown();
         shared
@@ -437,7 +413,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, upto: LogId) -> Result<(), io::Error> {
         let shared = &self.shared;
         shared.state.lock().index.purge(upto);
-        shared.release().await.map_err(|error| shared.failed(error))
+        shared.checked(shared.release().await)
     }
 }
 

@@ -22,7 +22,7 @@ use quorate_store::{Defragmentation, Received, StoreFault};
 use tokio::sync::{oneshot, watch};
 
 pub(crate) use self::applier::{Applier, ApplierThread, commands_of};
-pub(crate) use self::queue::ApplyQueue;
+pub(crate) use self::queue::{ApplyQueue, entry_bytes};
 
 use self::queue::{Item, Request};
 use crate::encoding::{self, AppliedState};
@@ -93,13 +93,13 @@ fn stopped() -> io::Error {
     io::Error::other("the state machine has stopped")
 }
 
-fn snapshot(state: &AppliedState) -> Snapshot {
+pub(crate) fn snapshot(state: &AppliedState, data: Checkpoint) -> Snapshot {
     Snapshot {
         meta: SnapshotMeta {
             last_log_id: state.last_applied,
             last_membership: state.roll.membership.clone(),
         },
-        snapshot: Checkpoint::Own,
+        snapshot: data,
     }
 }
 
@@ -155,7 +155,10 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
         let durable = self.durable.borrow();
-        Ok(durable.last_applied.is_some().then(|| snapshot(&durable)))
+        Ok(durable
+            .last_applied
+            .is_some()
+            .then(|| snapshot(&durable, Checkpoint::Own)))
     }
 }
 
@@ -175,6 +178,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             Machine::checkpoint(&self.queue).await?;
         }
         let durable = self.durable.borrow();
-        Ok(snapshot(&durable))
+        Ok(snapshot(&durable, Checkpoint::Own))
     }
 }

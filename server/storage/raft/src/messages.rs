@@ -12,7 +12,6 @@ use crate::encoding::{
     Unreadable, decode_entry, encode_entry, log_id_from_wire, log_id_to_wire, vote_from_wire,
     vote_to_wire,
 };
-use crate::peers::PeerAnswer;
 use crate::types::{LogId, TypeConfig, Vote};
 
 pub(crate) fn append_to_wire(request: &AppendEntriesRequest<TypeConfig>) -> wire::AppendRequest {
@@ -39,10 +38,8 @@ pub(crate) fn append_from_wire(
     for (entry, expected) in entries.iter().zip(first..) {
         let index = entry.log_id.index;
         if index != expected {
-            return Err(Unreadable::new(
-                "an append request",
-                format_args!("found entry {index}, expected entry {expected}"),
-            ));
+            let why = format_args!("found entry {index}, expected entry {expected}");
+            return Err(Unreadable::new("an append request", why));
         }
     }
     Ok(AppendEntriesRequest {
@@ -158,6 +155,6 @@ pub(crate) fn refusal(reason: RefusalReason, message: impl std::fmt::Display) ->
 }
 
 /// As [`refusal`], for a request that makes no sense.
-pub(crate) fn invalid(why: impl std::fmt::Display) -> PeerAnswer {
-    PeerAnswer::Refused(refusal(RefusalReason::Invalid, why))
+pub(crate) fn invalid(why: impl std::fmt::Display) -> wire::Refusal {
+    refusal(RefusalReason::Invalid, why)
 }

@@ -42,51 +42,27 @@ type RpcError = RPCError<TypeConfig>;
 type AppendResult = Result<openraft::raft::AppendResult<TypeConfig>, RpcError>;
 
 /// Makes connections to members.
+#[derive(Clone)]
 pub(crate) struct Network {
-    peers: Arc<dyn Peers>,
-    store: Store,
+    pub(crate) peers: Arc<dyn Peers>,
+    /// What a snapshot is made of.
+    pub(crate) store: Store,
     /// Told of what others are told to be committed.
-    leadership: Arc<Leadership>,
-    receivers: Receivers,
-    backlog: Backlog,
+    pub(crate) leadership: Arc<Leadership>,
+    /// To whom there is one on its way.
+    pub(crate) receivers: Receivers,
+    pub(crate) backlog: Backlog,
     /// How long an append may take to be on the disk there.
-    append_within: Duration,
+    pub(crate) append_within: Duration,
 }
 
 /// A connection to one member.
 #[derive(Clone)]
 pub(crate) struct Peer {
-    peers: Arc<dyn Peers>,
-    /// What a snapshot is made of.
-    store: Store,
-    leadership: Arc<Leadership>,
-    /// To whom there is one on its way.
-    receivers: Receivers,
-    backlog: Backlog,
+    network: Network,
     id: u64,
     /// As it was when the connection was made; for people.
     name: String,
-    append_within: Duration,
-}
-
-impl Network {
-    pub(crate) fn new(
-        peers: Arc<dyn Peers>,
-        store: Store,
-        leadership: Arc<Leadership>,
-        receivers: Receivers,
-        backlog: Backlog,
-        append_within: Duration,
-    ) -> Self {
-        Self {
-            peers,
-            store,
-            leadership,
-            receivers,
-            backlog,
-            append_within,
-        }
-    }
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -96,14 +72,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         // It may be new to all but openraft.
         self.peers.meet(target, member);
         Peer {
-            peers: Arc::clone(&self.peers),
-            store: self.store.clone(),
-            leadership: Arc::clone(&self.leadership),
-            receivers: self.receivers.clone(),
-            backlog: self.backlog.clone(),
+            network: self.clone(),
             id: target,
             name: member.name.clone(),
-            append_within: self.append_within,
         }
     }
 }
@@ -122,7 +93,7 @@ impl Peer {
         request: PeerRequest,
         within: Duration,
     ) -> impl Future<Output = Result<PeerAnswer, RpcError>> + Send + use<> {
-        let call = self.peers.call(self.id, request);
+        let call = self.network.peers.call(self.id, request);
         let peer = self.clone();
         async move {
             match tokio::time::timeout(within, call).await {
@@ -138,10 +109,10 @@ impl Peer {
         let previous = request.prev_log_id;
         let last = request.entries.last().map(Entry::log_id).or(previous);
         if let Some(committed) = &request.leader_commit {
-            self.leadership.commits(committed.index);
+            self.network.leadership.commits(committed.index);
         }
         let request = PeerRequest::Append(messages::append_to_wire(request));
-        let asked = self.ask(request, self.append_within);
+        let asked = self.ask(request, self.network.append_within);
         let peer = self.clone();
         async move {
             match asked.await? {
@@ -192,13 +163,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
-        let backlog = self.backlog.clone();
+        let backlog = self.network.backlog.clone();
         let requests = Box::pin(piggyback(requests, move || backlog.is_there()));
         let mut latest = None;
         let sent = requests.map(move |request| {
             // openraft purges nothing that an open stream has yet to send, so a slow member could fill the disk.
             let answered = match request.entries.first() {
-                Some(entry) if peer.receivers.is_cut(entry.log_id.index) => {
+                Some(entry) if peer.network.receivers.is_cut(entry.log_id.index) => {
                     Err(peer.unreachable("too far behind the log"))
                 }
                 _ => Ok(peer.append(&request)),
@@ -272,15 +243,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             "sending a snapshot: the entries the member needs are no longer in the log"
         );
         let last = snapshot.meta.last_log_id.map_or(0, |id| id.index);
-        let sending = Arc::new(
-            self.receivers
-                .send(self.id, last, self.store.stored_bytes()),
-        );
-        let pieces = snapshot::pieces(self.store.clone()).inspect_ok({
+        let (network, store) = (&self.network, &self.network.store);
+        let sending = Arc::new(network.receivers.send(self.id, last, store.stored_bytes()));
+        let pieces = snapshot::pieces(store.clone()).inspect_ok({
             let sending = Arc::clone(&sending);
             move |piece| sending.sent(piece.len())
         });
-        let sent = self
+        let sent = network
             .peers
             .send_snapshot(self.id, vote_to_wire(&vote), pieces.boxed());
         let transfer = async {
@@ -296,7 +265,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             drop(sending);
             if fails_again {
                 // Each attempt reads the leases and the first rows, and a cause such as a full disk lasts.
-                tokio::time::sleep(self.append_within).await;
+                tokio::time::sleep(network.append_within).await;
             }
             let why = format!("snapshot to member {name} ({:x}): {error}", self.id);
             Err(StreamingError::Unreachable(Unreachable::from_string(why)))

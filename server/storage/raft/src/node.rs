@@ -273,15 +273,8 @@ impl Node {
     /// What it knows of itself and the cluster now.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
-        let config = &self.inner.config;
-        let applied = *self.inner.applied.borrow();
-        let mut status = status::read(
-            &self.inner.raft,
-            config.cluster_id,
-            config.member_id,
-            applied,
-            &self.inner.rolls.borrow(),
-        );
+        let (own, applied) = (self.inner.config.identity(), *self.inner.applied.borrow());
+        let mut status = status::read(&self.inner.raft, own, applied, &self.inner.rolls.borrow());
         status.is_leader &= !self.inner.aside.is_on();
         status
     }

@@ -136,10 +136,7 @@ impl Peers for NoPeers {
     fn part(&self, _id: u64) {}
 
     fn call(&self, id: u64, _request: PeerRequest) -> PeerCall {
-        let error = PeerError::not_sent(format!(
-            "member {id:x} is unreachable: this member has no peer transport"
-        ));
-        std::future::ready(Err(error)).boxed()
+        no_transport(id)
     }
 
     fn send_snapshot(
@@ -148,9 +145,11 @@ impl Peers for NoPeers {
         _vote: WireVote,
         _pieces: SnapshotPieces,
     ) -> BoxFuture<'static, Result<WireVote, PeerError>> {
-        let error = PeerError::not_sent(format!(
-            "member {id:x} is unreachable: this member has no peer transport"
-        ));
-        std::future::ready(Err(error)).boxed()
+        no_transport(id)
     }
+}
+
+fn no_transport<T: Send + 'static>(id: u64) -> BoxFuture<'static, Result<T, PeerError>> {
+    let why = format!("member {id:x} is unreachable: this member has no peer transport");
+    std::future::ready(Err(PeerError::not_sent(why))).boxed()
 }

@@ -125,11 +125,8 @@ impl Proposer {
             commit_times: Histogram::default(),
             failures: AtomicU64::new(0),
         });
-        let runtime = shared.parts.runtime.clone();
-        runtime.spawn(follow_routes(
-            shared.parts.routing.clone(),
-            Arc::downgrade(&shared),
-        ));
+        let following = follow_routes(shared.parts.routing.clone(), Arc::downgrade(&shared));
+        shared.parts.runtime.spawn(following);
         Self { shared }
     }
 
@@ -217,10 +214,7 @@ impl Proposer {
         let callback = Callback::new(move |result: ClientWriteResult<TypeConfig>| {
             // Who asked may have given up.
             let _ = answer.send(match result {
-                Ok(response) => {
-                    let index = response.log_id.index;
-                    Ok((response.data, index))
-                }
+                Ok(response) => Ok((response.data, response.log_id.index)),
                 Err(error) => Err(not_written(&error)),
             });
         });
@@ -291,8 +285,7 @@ async fn follow_routes(mut routing: Routing, shared: std::sync::Weak<Shared>) {
 impl Shared {
     /// Why nothing is proposed any more.
     fn down(&self) -> ProposeError {
-        let fault = self.parts.fault.get();
-        fault.map_or(ProposeError::Stopped, ProposeError::Fault)
+        crate::barrier::down(&self.parts.fault)
     }
 
     /// Why a command that was under way has no outcome, as this member has stopped.

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use openraft::type_config::alias::SnapshotMetaOf;
 use quorate_store::snapshot::SnapshotSource;
 use quorate_store::{EtcdError, Received, Store};
 
@@ -60,16 +59,9 @@ pub(crate) fn pieces(store: Store) -> SnapshotPieces {
 pub(crate) fn received(state: Received, cluster_id: u64) -> Result<Snapshot, Unreadable> {
     let (of, applied) = encoding::decode_applied(&state.mark().raft_state)?;
     if of != Some(cluster_id) {
-        return Err(Unreadable::new(
-            "a snapshot",
-            "it belongs to another cluster",
-        ));
+        let why = "it belongs to another cluster";
+        return Err(Unreadable::new("a snapshot", why));
     }
-    Ok(Snapshot {
-        meta: SnapshotMetaOf::<TypeConfig> {
-            last_log_id: applied.last_applied,
-            last_membership: applied.roll.membership.clone(),
-        },
-        snapshot: Checkpoint::Received(Box::new(state)),
-    })
+    let data = Checkpoint::Received(Box::new(state));
+    Ok(crate::machine::snapshot(&applied, data))
 }

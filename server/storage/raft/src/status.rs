@@ -3,6 +3,7 @@
 use openraft::async_runtime::watch::WatchReceiver as _;
 use quorate_histogram::Distribution;
 
+use crate::encoding::Identity;
 use crate::membership::Roll;
 use crate::types::{Member, Raft};
 
@@ -62,13 +63,7 @@ pub struct MemberStatus {
 }
 
 /// Asks openraft, for all but what is applied.
-pub(crate) fn read(
-    raft: &Raft,
-    cluster_id: u64,
-    member_id: u64,
-    applied: Option<u64>,
-    roll: &Roll,
-) -> NodeStatus {
+pub(crate) fn read(raft: &Raft, own: Identity, applied: Option<u64>, roll: &Roll) -> NodeStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     // Before anything is applied, the log may know who founds the cluster.
@@ -84,11 +79,11 @@ pub(crate) fn read(
         is_learner: !voters.is_some_and(|voters| voters.contains(&id)),
     });
     NodeStatus {
-        cluster_id,
-        member_id,
+        cluster_id: own.cluster_id,
+        member_id: own.member_id,
         term: metrics.current_term,
         leader: metrics.current_leader,
-        is_leader: metrics.current_leader == Some(member_id),
+        is_leader: metrics.current_leader == Some(own.member_id),
         first_log: metrics.purged.as_ref().map_or(0, |id| id.index + 1),
         last_log: metrics.last_log_index.unwrap_or(0),
         committed: metrics.local_committed.as_ref().map_or(0, |id| id.index),

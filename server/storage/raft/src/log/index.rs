@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use quorate_wal::Position;
 
+use crate::machine::entry_bytes;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, Payload};
 
 /// A rough size of an entry's fixed parts, so that small ones count too.
@@ -40,11 +41,7 @@ pub(crate) struct LogIndex {
 }
 
 fn cost(entry: &Entry) -> usize {
-    ENTRY_OVERHEAD
-        + match &entry.payload {
-            EntryPayload::Normal(payload) => payload.encoded().len(),
-            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
-        }
+    ENTRY_OVERHEAD + entry_bytes(entry)
 }
 
 impl LogIndex {
@@ -72,12 +69,11 @@ impl LogIndex {
     /// The commands of an entry, if it has any. The outer `None`: the entry is not in the cache.
     pub(crate) fn batch(&self, index: u64) -> Option<Option<Payload>> {
         let offset = index.checked_sub(self.end() - self.cache.len() as u64)?;
-        Some(
-            match &self.cache.get(usize::try_from(offset).ok()?)?.payload {
-                EntryPayload::Normal(payload) => Some(payload.clone()),
-                EntryPayload::Blank | EntryPayload::Membership(_) => None,
-            },
-        )
+        let entry = self.cache.get(usize::try_from(offset).ok()?)?;
+        Some(match &entry.payload {
+            EntryPayload::Normal(payload) => Some(payload.clone()),
+            EntryPayload::Blank | EntryPayload::Membership(_) => None,
+        })
     }
 
     /// The oldest entry's place.

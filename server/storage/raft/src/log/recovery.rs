@@ -13,6 +13,7 @@ use crate::config::NodeConfig;
 use crate::encoding::{self, Identity, Unreadable};
 use crate::error::RaftFault;
 use crate::fault::Fault;
+use crate::founding::failed;
 use crate::types::{Entry, LogId, Vote};
 
 /// No log gets this far, and counting on from here cannot overflow.
@@ -51,11 +52,7 @@ impl Recovered {
 
 /// Opens the directory of a log, and creates it if it is missing.
 pub(crate) fn directory(path: &Path) -> Result<Arc<dyn Disk>, RaftFault> {
-    let directory = Directory::open(path).map_err(|source| WalError::Io {
-        action: "open",
-        path: path.to_owned(),
-        source: Arc::new(source),
-    })?;
+    let directory = Directory::open(path).map_err(|error| failed("open", path, error))?;
     Ok(Arc::new(directory))
 }
 
@@ -64,7 +61,10 @@ pub(crate) fn directory(path: &Path) -> Result<Arc<dyn Disk>, RaftFault> {
 /// # Errors
 /// The log's own; and if it is another member's.
 pub(crate) fn open(disk: Arc<dyn Disk>, config: &NodeConfig) -> Result<Recovered, RaftFault> {
-    let mut replay = Replay::new(config.limits.log.cache_bytes.min(MAX_RECOVERED_CACHE_BYTES));
+    let mut replay = Replay {
+        cache_bytes: config.limits.log.cache_bytes.min(MAX_RECOVERED_CACHE_BYTES),
+        ..Replay::default()
+    };
     let (wal, report) = Wal::open_on(disk, config.wal.clone(), |record| {
         replay.visit(record).map_err(|error| WalError::Rejected {
             sequence: record.sequence,
@@ -90,6 +90,7 @@ fn in_range(id: LogId) -> Result<LogId, Unreadable> {
 }
 
 /// Takes the records in order.
+#[derive(Default)]
 struct Replay {
     identity: Option<Identity>,
     index: LogIndex,
@@ -99,16 +100,6 @@ struct Replay {
 }
 
 impl Replay {
-    fn new(cache_bytes: usize) -> Self {
-        Self {
-            identity: None,
-            index: LogIndex::default(),
-            vote: None,
-            committed: None,
-            cache_bytes,
-        }
-    }
-
     fn visit(&mut self, record: Record<'_>) -> Result<(), Unreadable> {
         match record.kind {
             kind::IDENTITY => {
@@ -132,10 +123,8 @@ impl Replay {
                 .index
                 .purge(in_range(encoding::decode_log_id(record.payload)?)?),
             unknown => {
-                return Err(Unreadable::new(
-                    "the log",
-                    format_args!("record kind {unknown} is unknown to this version"),
-                ));
+                let why = format_args!("record kind {unknown} is unknown to this version");
+                return Err(Unreadable::new("the log", why));
             }
         }
         Ok(())
@@ -155,10 +144,8 @@ impl Replay {
         if let Some(expected) = self.index.expected()
             && index != expected
         {
-            return Err(Unreadable::new(
-                "the log",
-                format_args!("found entry {index}, expected entry {expected}"),
-            ));
+            let why = format_args!("found entry {index}, expected entry {expected}");
+            return Err(Unreadable::new("the log", why));
         }
         self.index.push(entry, record.position);
         // All that is replayed is durable.

@@ -20,7 +20,7 @@ fn open_with(disk: &CrashDisk, config: &NodeConfig) -> Result<LogStore, RaftFaul
         config.identity(),
         config.limits.log.clone(),
         Arc::new(Leadership::new(config.member_id)),
-        FaultCell::new(),
+        FaultCell::default(),
     ))
 }
 

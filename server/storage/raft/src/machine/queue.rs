@@ -69,7 +69,7 @@ struct State {
 }
 
 /// Size of an entry, as the limits count it.
-pub(super) fn entry_bytes(entry: &Entry) -> usize {
+pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(payload) => payload.encoded().len(),
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,

@@ -22,18 +22,12 @@ const TRY_AGAIN: Duration = Duration::from_millis(200);
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 /// Whether this member was removed from its cluster. Once it was, it is so for good. A cheap handle.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Removal {
     removed: watch::Sender<bool>,
 }
 
 impl Removal {
-    pub(crate) fn new() -> Self {
-        Self {
-            removed: watch::Sender::new(false),
-        }
-    }
-
     /// Notes it if that is what an answer says.
     pub(crate) fn note(&self, answer: &Result<PeerAnswer, PeerError>) {
         if let Ok(PeerAnswer::Refused(refused)) = answer
@@ -145,7 +139,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_one_refusal_means_removal() {
-        let removal = Removal::new();
+        let removal = Removal::default();
         let refused = |reason| Ok(PeerAnswer::Refused(refusal(reason, "no")));
         removal.note(&refused(RefusalReason::Stranger));
         removal.note(&Err(PeerError::not_sent("away")));

@@ -98,9 +98,7 @@ impl Node {
                 | PeerRequest::Registry(_)
                 | PeerRequest::Edges(_)
                 | PeerRequest::AgentProbe(_)
-                | PeerRequest::Detour(_) => {
-                    Err(refusal(RefusalReason::Invalid, "not a Raft request"))
-                }
+                | PeerRequest::Detour(_) => Err(invalid("not a Raft request")),
             }
         });
         answer.await.unwrap_or_else(PeerAnswer::Refused)
@@ -125,8 +123,7 @@ impl Node {
         state: Received,
     ) -> Result<WireVote, Refusal> {
         let inner = &self.inner;
-        let snapshot = snapshot::received(state, inner.config.cluster_id)
-            .map_err(|error| refusal(RefusalReason::Invalid, error))?;
+        let snapshot = snapshot::received(state, inner.config.cluster_id).map_err(invalid)?;
         let vote = encoding::vote_from_wire(vote);
         let last = snapshot.meta.last_log_id;
         if last.is_some_and(|last| last.leader_id > vote.leader_id) {
@@ -154,14 +151,12 @@ type Answer = Result<PeerAnswer, Refusal>;
 
 impl Inner {
     async fn append(&self, request: AppendRequest) -> Answer {
-        let request = match messages::append_from_wire(request) {
-            Ok(request) => request,
-            Err(error @ encoding::Unreadable::Unknown(_)) => {
+        let request = messages::append_from_wire(request).map_err(|error| {
+            if let encoding::Unreadable::Unknown(_) = error {
                 self.fault.report(Fault::Unsupported(error.to_string()));
-                return Ok(invalid(error));
             }
-            Err(error) => return Ok(invalid(error)),
-        };
+            invalid(error)
+        })?;
         self.ensure_same_history(&request)?;
         if !self.knows_newer_than(&request.vote.leader_id) {
             self.contact.heard();
@@ -206,14 +201,12 @@ impl Inner {
              another member was started from an older copy of its directory"
         );
         self.fault.report(Fault::Damaged(why.clone()));
-        Err(refusal(RefusalReason::Invalid, why))
+        Err(invalid(why))
     }
 
     async fn vote(&self, request: &VoteRequest) -> Answer {
-        let request = match messages::vote_request_from_wire(request, self.saved_vote()) {
-            Ok(request) => request,
-            Err(error) => return Ok(invalid(error)),
-        };
+        let request =
+            messages::vote_request_from_wire(request, self.saved_vote()).map_err(invalid)?;
         let answer = self.raft.vote(request).await.map_err(stopped)?;
         if answer.vote_granted {
             // The candidate gets its time before this member stands itself.
@@ -223,10 +216,8 @@ impl Inner {
     }
 
     async fn pre_vote(&self, request: &VoteRequest) -> Answer {
-        let request = match messages::vote_request_from_wire(request, self.saved_vote()) {
-            Ok(request) => request,
-            Err(error) => return Ok(invalid(error)),
-        };
+        let request =
+            messages::vote_request_from_wire(request, self.saved_vote()).map_err(invalid)?;
         let mut answer = self.raft.pre_vote(request.clone()).await.map_err(stopped)?;
         answer.vote_granted |= self.evidence.grants(&request, &answer);
         Ok(PeerAnswer::Vote(messages::vote_answer_to_wire(&answer)))
@@ -264,15 +255,10 @@ impl Inner {
     }
 
     async fn take_over(&self, request: &TakeOverRequest) -> Answer {
-        let request = match messages::take_over_from_wire(request) {
-            Ok(request) => request,
-            Err(error) => return Ok(invalid(error)),
-        };
+        let request = messages::take_over_from_wire(request).map_err(invalid)?;
         let taken = self.raft.handle_transfer_leader(request).await;
-        match taken.map_err(stopped)? {
-            Ok(()) => Ok(PeerAnswer::TakeOver(Done {})),
-            Err(error) => Err(refusal(RefusalReason::Invalid, error)),
-        }
+        taken.map_err(stopped)?.map_err(invalid)?;
+        Ok(PeerAnswer::TakeOver(Done {}))
     }
 
     /// Who asks looks for the leader itself, so that nothing is passed on in a circle.

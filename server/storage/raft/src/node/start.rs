@@ -19,7 +19,7 @@ use super::{Inner, Threads};
 use crate::barrier::{self, Barrier};
 use crate::config::{Founding, NodeConfig};
 use crate::consensus_thread::ConsensusThread;
-use crate::encoding::{self, AppliedState};
+use crate::encoding::AppliedState;
 use crate::error::RaftFault;
 use crate::fault::{Fault, FaultCell};
 use crate::founding;
@@ -32,7 +32,7 @@ use crate::peers::{Attentive, Peers};
 use crate::propose::{self, Backlog, Proposer};
 use crate::routing::Route;
 use crate::trim;
-use crate::types::{Membership, Raft};
+use crate::types::Raft;
 use crate::vigil::{self, Contact, Evidence, Failover, Silence};
 
 /// How long a single voter may take to elect itself. It needs a few writes to the log.
@@ -64,13 +64,13 @@ pub(super) fn recover(
     peers: Arc<dyn Peers>,
 ) -> Result<(Applier, impl Future<Output = Result<Inner, RaftFault>>), RaftFault> {
     let raft_config = Arc::new(config.openraft()?);
-    let removal = Removal::new();
+    let removal = Removal::default();
     let peers: Arc<dyn Peers> = Arc::new(Attentive {
         peers,
         removal: removal.clone(),
     });
     let contact = Contact::new();
-    let fault = FaultCell::new();
+    let fault = FaultCell::default();
     let leadership = Arc::new(Leadership::new(config.member_id));
     let recovered = log::open(disk, &config)?;
     let state = applied_state(&config, &store)?;
@@ -91,10 +91,7 @@ pub(super) fn recover(
     if let Founding::Together(members) = &config.founding
         && is_new
     {
-        let voters = members.keys().copied().collect();
-        let membership = Membership::new(vec![voters], members.clone())
-            .map_err(|error| RaftFault::InvalidConfig(error.to_string()))?;
-        log.found(membership)?;
+        log.found(founding::all_voting(members.clone())?)?;
     }
     let queue = ApplyQueue::new(config.limits.apply.clone());
     let (applied_sender, applied) = watch::channel(state.last_applied.map(|id| id.index));
@@ -117,17 +114,16 @@ pub(super) fn recover(
     };
     let machine = Machine::new(Arc::clone(&queue), durable.clone());
     let setup = async move {
-        let within = config.timing.patience();
         let receivers = log.receivers();
         let backlog = Backlog::default();
-        let network = Network::new(
-            Arc::clone(&peers),
-            store.clone(),
-            Arc::clone(&leadership),
-            receivers.clone(),
-            backlog.clone(),
-            within,
-        );
+        let network = Network {
+            peers: Arc::clone(&peers),
+            store: store.clone(),
+            leadership: Arc::clone(&leadership),
+            receivers: receivers.clone(),
+            backlog: backlog.clone(),
+            append_within: config.timing.patience(),
+        };
         let raft = Raft::build(config.member_id, raft_config, network, log.clone(), machine)
             .await
             .map_err(|error| failed(&fault, &error))?;
@@ -278,14 +274,9 @@ pub(super) fn recover(
 
 /// What the store says of where it is in the log.
 fn applied_state(config: &NodeConfig, store: &Store) -> Result<AppliedState, RaftFault> {
-    let damaged = |what: String| RaftFault::Damaged {
-        what: format!("the store's position in the log: {what}"),
-    };
-    let mark = store.durable_applied();
-    let (cluster_id, state) =
-        encoding::decode_applied(&mark.raft_state).map_err(|error| damaged(error.to_string()))?;
+    let (cluster_id, state) = founding::read(&store.durable_applied())?;
     match cluster_id {
-        Some(found) if found != config.cluster_id => Err(damaged(format!(
+        Some(found) if found != config.cluster_id => Err(founding::damaged_position(format!(
             "it belongs to cluster {found:x}, but this is cluster {:x}",
             config.cluster_id
         ))),

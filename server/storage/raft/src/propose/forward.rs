@@ -20,7 +20,7 @@ use quorate_store::{EtcdError, Reply, Store};
 
 use super::{Answer, Applied, Pending, Place, Proposer, Replier, Shared, Waiting};
 use crate::error::ProposeError;
-use crate::messages::refusal;
+use crate::messages::{invalid, refusal};
 use crate::peers::{PeerAnswer, PeerError, PeerRequest};
 use crate::routing::{Leader, Route};
 use crate::types::Payload;
@@ -88,10 +88,8 @@ async fn answered(
                 let both = batch.into_iter().zip(answer.outcomes);
                 let (again, settled): (Vec<_>, Vec<_>) =
                     both.partition(|(_, outcome)| wants_a_leader(outcome));
-                Shared::retry(
-                    place,
-                    again.into_iter().map(|(pending, _)| pending).collect(),
-                );
+                let again = again.into_iter().map(|(pending, _)| pending);
+                Shared::retry(place, again.collect());
                 let settled = settled.into_iter();
                 settled
                     .map(|(pending, outcome)| (pending.reply, outcome))
@@ -142,7 +140,7 @@ async fn pass_on(shared: &Arc<Shared>, index: u64, outcomes: Vec<(Replier, Forwa
     });
 }
 
-fn answer_all(waiting: Vec<Waiting>, error: &ProposeError) {
+pub(super) fn answer_all(waiting: Vec<Waiting>, error: &ProposeError) {
     for waiting in waiting {
         let _ = waiting.reply.send(Err(error.clone()));
     }
@@ -154,8 +152,8 @@ pub(crate) async fn accept(
     store: &Store,
     request: ForwardRequest,
 ) -> Result<ForwardAnswer, Refusal> {
-    let batch = encoding::decode::<CommandBatch>("a forwarded batch", request.batch)
-        .map_err(|error| refusal(RefusalReason::Invalid, error))?;
+    let batch =
+        encoding::decode::<CommandBatch>("a forwarded batch", request.batch).map_err(invalid)?;
     let proposed = batch.commands.into_iter().map(|command| async {
         // Whoever passed it on has done so too, but perhaps by other rules: an older version's.
         store

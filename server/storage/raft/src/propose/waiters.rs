@@ -7,6 +7,7 @@ use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use quorate_proto::log::CommandBatch;
 
+use super::forward::answer_all;
 use super::queue::Position;
 use super::{Pending, Place, Replier, Shared, not_written, outcome_to_answer, wall_clock_ms};
 use crate::types::{Outcomes, Payload, TypeConfig};
@@ -96,10 +97,7 @@ impl Waiters {
             }
             Err(error) => {
                 drop(place);
-                let error = not_written(&error);
-                for waiting in waiting {
-                    let _ = waiting.reply.send(Err(error.clone()));
-                }
+                answer_all(waiting, &not_written(&error));
             }
         }
     }

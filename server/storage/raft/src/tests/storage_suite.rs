@@ -26,7 +26,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Guard> for Builder {
     async fn build(&self) -> Result<(Guard, LogStore, Machine), StorageError<TypeConfig>> {
         let config = testing::config();
         let directory = tempfile::tempdir().unwrap();
-        let fault = FaultCell::new();
+        let fault = FaultCell::default();
         let log = LogStore::new(
             log::open(Arc::new(CrashDisk::new()), &config).unwrap(),
             config.identity(),
