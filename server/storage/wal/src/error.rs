@@ -144,12 +144,6 @@ impl WalError {
     }
 }
 
-impl From<WalError> for quorate_types::Error {
-    fn from(error: WalError) -> Self {
-        Self::new(error.code(), error.to_string())
-    }
-}
-
 /// Says what was tried on which file when the operating system refuses.
 pub(crate) trait Attempt<T> {
     /// Turns the refusal into an error that names action and path.

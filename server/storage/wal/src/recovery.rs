@@ -130,11 +130,7 @@ fn begin(disk: &dyn Disk, options: &WalOptions) -> Result<(Segment, End), WalErr
         // Random, so that no two logs have a chain in common. std's hash keys are the only source needed.
         chain_seed: RandomState::new().hash_one(0) as u32,
     };
-    let end = End {
-        offset: HEADER_BLOCK,
-        sequence: header.first,
-        chain: header.chain_seed,
-    };
+    let end = End::of_empty(&header);
     Ok((Segment::activate(disk, file, header)?, end))
 }
 
@@ -142,7 +138,7 @@ fn begin(disk: &dyn Disk, options: &WalOptions) -> Result<(Segment, End), WalErr
 /// a failed sync the operating system may hold in memory, as if it were on disk, what the disk never got. The
 /// segments before the last one were durable before it existed.
 fn settle(disk: &dyn Disk, last: &Segment) -> Result<(), WalError> {
-    let path = disk.directory().join(segment::name(last.header.first));
+    let path = last.path(disk);
     last.file.sync_data().attempt("sync", &path)?;
     last.file.drop_cache().attempt("read from disk", &path)?;
     disk.sync_dir().attempt("sync", disk.directory())
@@ -158,7 +154,7 @@ fn check_joint(
     if after.first == end.sequence && after.chain_seed == end.chain {
         return Ok(());
     }
-    let path = disk.directory().join(segment::name(before.header.first));
+    let path = before.path(disk);
     let reason = if after.first == end.sequence {
         "the next segment belongs to another log".to_owned()
     } else {
@@ -169,7 +165,7 @@ fn check_joint(
 
 /// Judges what is behind the last record, and erases it if it is torn.
 fn finish(disk: &dyn Disk, segment: &Segment, end: End) -> Result<Option<TornTail>, WalError> {
-    let path = disk.directory().join(segment::name(segment.header.first));
+    let path = segment.path(disk);
     let tail = tail::inspect(disk, segment, end)?;
     if tail.sealed {
         let reason = "the segment is sealed, but the next segment is missing";
@@ -209,11 +205,7 @@ fn replay(
     visit: &mut dyn FnMut(Record<'_>) -> Result<(), WalError>,
 ) -> Result<End, WalError> {
     let mut window = Window::new(disk, segment);
-    let mut end = End {
-        offset: HEADER_BLOCK,
-        sequence: segment.header.first,
-        chain: segment.header.chain_seed,
-    };
+    let mut end = End::of_empty(&segment.header);
     while let Some(bytes) = window.get(end.offset, HEADER)? {
         let bytes = bytes.first_chunk().expect("as long as a header");
         let Some((header, crc)) = Header::decode(bytes, segment.crc, end.offset) else {
@@ -250,6 +242,15 @@ fn replay(
 }
 
 impl End {
+    /// That of a segment without records.
+    fn of_empty(header: &SegmentHeader) -> Self {
+        Self {
+            offset: HEADER_BLOCK,
+            sequence: header.first,
+            chain: header.chain_seed,
+        }
+    }
+
     /// Whether a header is this, at the end of the chain.
     pub(crate) fn continues_with(&self, header: &Header, role: Role) -> bool {
         header.role == role && header.sequence == self.sequence && header.previous == self.chain

@@ -1,6 +1,7 @@
 //! A segment file: its name, its header block, and its way into the log.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crc32c::crc32c;
@@ -81,6 +82,11 @@ impl SegmentHeader {
 }
 
 impl Segment {
+    /// Its path, for messages.
+    pub(crate) fn path(&self, disk: &dyn Disk) -> PathBuf {
+        disk.directory().join(name(self.header.first))
+    }
+
     /// Opens the segment that begins with `first` and checks its header block.
     pub(crate) fn open(disk: &dyn Disk, first: u64) -> Result<Self, WalError> {
         let file_name = name(first);
@@ -116,12 +122,8 @@ impl Segment {
         };
         let (expected, crc) = header.encode();
         if bytes != expected {
-            return Err(WalError::corrupt(
-                path,
-                0,
-                first,
-                "segment header checksum mismatch",
-            ));
+            let reason = "segment header checksum mismatch";
+            return Err(WalError::corrupt(path, 0, first, reason));
         }
         if header.first != first {
             let reason = format!(
@@ -172,20 +174,13 @@ pub(crate) fn prepare(
         // The space it took may be what is missing. The first error is the one to tell.
         let _ = disk.remove(SPARE);
     }
-    result.map_err(|source| {
-        if source.kind() == io::ErrorKind::StorageFull {
-            WalError::NoSpace {
-                directory: disk.directory().to_owned(),
-                bytes: bytes.into(),
-            }
-        } else {
-            WalError::Io {
-                action: "prepare",
-                path: disk.directory().join(SPARE),
-                source: Arc::new(source),
-            }
-        }
-    })
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::StorageFull => Err(WalError::NoSpace {
+            directory: disk.directory().to_owned(),
+            bytes: bytes.into(),
+        }),
+        result => result.attempt("prepare", disk.directory().join(SPARE)),
+    }
 }
 
 /// Removes a prepared file that an earlier run left.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::error::{Attempt, WalError};
 use crate::record::{ALIGNMENT, HEADER, Header, Role};
 use crate::recovery::End;
-use crate::segment::{self, CLOSING_NOTE, Segment};
+use crate::segment::{CLOSING_NOTE, Segment};
 use crate::window::Window;
 use quorate_disk::Disk;
 
@@ -87,7 +87,7 @@ fn header_at(
 /// Erases the tail, durably. Nothing else is written: overwriting a whole record, even with itself, would put it
 /// at the mercy of a torn write.
 pub(crate) fn erase(disk: &dyn Disk, segment: &Segment, tail: &Tail) -> Result<(), WalError> {
-    let path = disk.directory().join(segment::name(segment.header.first));
+    let path = segment.path(disk);
     for range in &tail.dirty {
         segment
             .file
