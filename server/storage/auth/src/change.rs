@@ -48,12 +48,8 @@ impl AuthState {
             edit.state.revision = self.revision.saturating_add(1);
         }
         edit.change(change)?;
-        let Edit {
-            mut state,
-            mut documents,
-            has_changed_group,
-        } = edit;
-        if has_changed_group {
+        let (mut state, mut documents) = (edit.state, edit.documents);
+        if edit.has_changed_group {
             state.update_group_roles();
         }
         if documents.is_empty() && state.is_enabled() == self.is_enabled() {
@@ -168,10 +164,8 @@ impl Edit {
 
     fn change_password(&mut self, name: &str, password_hash: String) -> Result<(), AuthError> {
         let old = self.user(name)?;
-        match (
-            External::decode(&old.password_hash),
-            External::decode(&password_hash),
-        ) {
+        let before = External::decode(&old.password_hash);
+        match (before, External::decode(&password_hash)) {
             (Some(External::Group), _) | (_, Some(External::Group)) => {
                 return Err(AuthError::InvalidManagement);
             }

@@ -113,15 +113,10 @@ fn invalid(why: impl Into<String>) -> Result<(), Error> {
 #[must_use]
 pub fn describe(change: &Change) -> String {
     let keys = |permission: &Option<Permission>| match permission {
-        Some(Permission { key, range_end, .. }) if range_end.is_empty() => {
-            format!("key {}", key.escape_ascii())
-        }
-        Some(Permission { key, range_end, .. }) => {
-            format!(
-                "keys [{}, {})",
-                key.escape_ascii(),
-                range_end.escape_ascii()
-            )
+        Some(one) if one.range_end.is_empty() => format!("key {}", one.key.escape_ascii()),
+        Some(one) => {
+            let (start, end) = (one.key.escape_ascii(), one.range_end.escape_ascii());
+            format!("keys [{start}, {end})")
         }
         None => "no key".to_owned(),
     };
