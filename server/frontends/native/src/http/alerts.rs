@@ -1,12 +1,10 @@
 //! Alerts: the calls of `quorate.v1.Alerts`, in JSON.
 
 use axum::Json;
-use axum::extract::State;
 use quorate_alert::{AlertDocument, SilenceDocument};
 use quorate_proto::v1;
-use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
 use quorate_types::input;
@@ -14,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch, signature};
 use super::{fields, page};
 
 pub(super) fn routes() -> Routes<Service> {
@@ -122,11 +121,7 @@ impl SilenceRequest {
                 service: self.service.unwrap_or_default(),
                 alert: self.alert.unwrap_or_default(),
             }),
-            signature: Some(v1::Signature {
-                by: self.by.unwrap_or_default(),
-                why: self.why.unwrap_or_default(),
-                ..Default::default()
-            }),
+            signature: signature(self.by.unwrap_or_default(), self.why.unwrap_or_default()),
         })
     }
 }
@@ -152,13 +147,12 @@ struct AlertReceiver {
 /// Silenced ones are included. Alerts of the cluster are listed with every namespace.
 #[utoipa::path(get, path = "/v1/alerts", params(Listing), responses((status = 200, body = Alerts)))]
 async fn list_alerts(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(Listing { namespace }): Asked<Listing>,
-) -> Result<Json<Alerts>, HttpError> {
+) -> Reply<Alerts> {
     let request = v1::ListAlertsRequest { namespace };
-    let listed = budget::read(|| service.list_alerts(&caller, request.clone())).await?;
-    let listed = listed.send();
+    let listed = fetch(|| service.list_alerts(&caller, request.clone())).await?;
+
     Ok(Json(Alerts {
         alerts: listed.alerts.into_iter().map(Into::into).collect(),
         filtered: listed.filtered,
@@ -170,10 +164,9 @@ async fn list_alerts(
 /// Needs the right `operate` on all services. 409 if the server has no receiver.
 #[utoipa::path(post, path = "/v1/alerts/test", responses((status = 200, body = AlertTest)))]
 async fn test_alert(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
-) -> Result<Json<AlertTest>, HttpError> {
+) -> Reply<AlertTest> {
     let tested = service.test_alert(&caller, v1::TestAlertRequest {}).await?;
     let receivers = tested.receivers.into_iter().map(|one| AlertReceiver {
         kind: one.kind,
@@ -190,10 +183,9 @@ async fn test_alert(
 #[utoipa::path(get, path = "/v1/alerts/history", params(HistoryParameters),
     responses((status = 200, body = AlertHistory)))]
 async fn list_alert_history(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<HistoryParameters>,
-) -> Result<Json<AlertHistory>, HttpError> {
+) -> Reply<AlertHistory> {
     let is_unscoped = parameters.namespace.is_empty() && parameters.service.is_empty();
     let request = v1::ListAlertHistoryRequest {
         target: Some(v1::AlertTarget {
@@ -208,8 +200,8 @@ async fn list_alert_history(
         limit: page::size(parameters.limit) as u32,
         offset: parameters.after,
     };
-    let listed = budget::read(|| service.list_alert_history(&caller, request.clone())).await?;
-    let (listed, end) = (listed.send(), request.offset.saturating_add(request.limit));
+    let listed = fetch(|| service.list_alert_history(&caller, request.clone())).await?;
+    let end = request.offset.saturating_add(request.limit);
     Ok(Json(AlertHistory {
         alerts: listed.alerts.into_iter().map(Into::into).collect(),
         matching: listed.matching,
@@ -223,13 +215,12 @@ async fn list_alert_history(
 /// Lists those that can apply to a service that the caller may discover. Needs no quorum.
 #[utoipa::path(get, path = "/v1/alerts/silences", params(Listing), responses((status = 200, body = Silences)))]
 async fn list_silences(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(Listing { namespace }): Asked<Listing>,
-) -> Result<Json<Silences>, HttpError> {
+) -> Reply<Silences> {
     let request = v1::ListSilencesRequest { namespace };
-    let listed = budget::read(|| service.list_silences(&caller, request.clone())).await?;
-    let listed = listed.send();
+    let listed = fetch(|| service.list_silences(&caller, request.clone())).await?;
+
     Ok(Json(Silences {
         silences: listed.silences.into_iter().map(Into::into).collect(),
         filtered: listed.filtered,
@@ -242,11 +233,10 @@ async fn list_silences(
 #[utoipa::path(post, path = "/v1/alerts/silences", request_body = SilenceRequest,
     responses((status = 200, body = SilenceDocument)))]
 async fn set_silence(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(mut request): Given<SilenceRequest>,
-) -> Result<Json<SilenceDocument>, HttpError> {
+) -> Reply<SilenceDocument> {
     let missing = || HttpError::invalid("a silence needs a 'duration', such as \"2h\"");
     let duration = request.duration.take().ok_or_else(missing)?;
     let duration = input::named("duration", &duration, |text| input::duration(text, None))?;
@@ -265,11 +255,10 @@ async fn set_silence(
 #[utoipa::path(post, path = "/v1/alerts/silences/clear", request_body = SilenceRequest,
     responses((status = 200, body = SilenceDocument)))]
 async fn clear_silence(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<SilenceRequest>,
-) -> Result<Json<SilenceDocument>, HttpError> {
+) -> Reply<SilenceDocument> {
     let cleared = service.clear_silence(&caller, request.into_wire()?).await?;
     Ok(Json(cleared.into()))
 }

@@ -1,10 +1,9 @@
 //! The state of the whole cluster: its members and findings, its slots and edge nodes, its busiest services, and the audit log.
 
 use axum::Json;
-use axum::extract::State;
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_diagnosis::{ClusterReport, SlotReport};
 use quorate_server_service::{AuditFilter, AuditPage, EdgeNodeFilter, EdgeNodePage, Service, Top};
@@ -12,6 +11,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::{fields, page};
 
 pub(super) fn routes() -> Routes<Service> {
@@ -66,11 +66,7 @@ struct EdgeParameters {
 /// The server queries the other members and waits up to 1.5 s for them. For a second afterwards, all requests share the
 /// result. Any user may read it, and it needs no quorum.
 #[utoipa::path(get, path = "/v1/cluster", responses((status = 200, body = ClusterReport)))]
-async fn get_cluster(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(NoQuery {}): Asked<NoQuery>,
-) -> Result<Response, HttpError> {
+async fn get_cluster(Call(service, caller): Call, Asked(NoQuery {}): Asked<NoQuery>) -> RawReply {
     let report = service.cluster_report(&caller).await?;
     Ok(Json(&*report).into_response())
 }
@@ -79,11 +75,7 @@ async fn get_cluster(
 ///
 /// Any user may read it. The server responds from its own state.
 #[utoipa::path(get, path = "/v1/cluster/slots", responses((status = 200, body = SlotReport)))]
-async fn get_slots(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(NoQuery {}): Asked<NoQuery>,
-) -> Result<Response, HttpError> {
+async fn get_slots(Call(service, caller): Call, Asked(NoQuery {}): Asked<NoQuery>) -> RawReply {
     page::read(|| async { Ok(service.slot_report(&caller)?) }).await
 }
 
@@ -93,10 +85,9 @@ async fn get_slots(
 /// result. Any user may read it, and it needs no quorum.
 #[utoipa::path(get, path = "/v1/cluster/edges", params(EdgeParameters), responses((status = 200, body = EdgeNodePage)))]
 async fn list_edge_nodes(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<EdgeParameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     page::check_search(&parameters.search)?;
     let after = match parameters.after.as_str() {
         "" => None,
@@ -120,10 +111,9 @@ fn invalid_after() -> HttpError {
 /// quorum.
 #[utoipa::path(get, path = "/v1/top", params(TopParameters), responses((status = 200, body = Top)))]
 async fn get_top(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<TopParameters>,
-) -> Result<Json<Top>, HttpError> {
+) -> Reply<Top> {
     Ok(Json(service.top(&caller, parameters.limit).await?))
 }
 
@@ -132,10 +122,9 @@ async fn get_top(
 /// It has the changes that any member took. It needs the role root, but no quorum.
 #[utoipa::path(get, path = "/v1/audit", params(AuditParameters), responses((status = 200, body = AuditPage)))]
 async fn list_audit_records(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<AuditParameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     const MAX_SEARCH: usize = 512;
     if parameters.search.len() > MAX_SEARCH {
         let message = format!("'search' is longer than {MAX_SEARCH} bytes; use fewer words");

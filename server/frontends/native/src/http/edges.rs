@@ -3,18 +3,17 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use quorate_policy::qualified_name;
 use quorate_proto::v1;
 use quorate_server_api::budget;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::extract::Asked;
 use quorate_server_api::http::routing::Routes;
 use quorate_traffic::{EdgeFilter, NotableEdges, Query};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply};
 use super::{Api, fields};
 
 const DEFAULT_LIMIT: u32 = 20;
@@ -57,10 +56,9 @@ struct Parameters {
     responses((status = 200, body = NotableEdges)),
 )]
 async fn list_notable_edges(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Json<NotableEdges>, HttpError> {
+) -> Reply<NotableEdges> {
     super::page::check_search(&parameters.search)?;
     let mut query = v1::TrafficQuery {
         namespace: parameters.namespace,

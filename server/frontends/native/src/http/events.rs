@@ -5,15 +5,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::State;
+use axum::response::IntoResponse;
 use axum::response::sse::{Event as SentEvent, KeepAlive, Sse};
-use axum::response::{IntoResponse, Response};
 use futures::{Stream, stream};
 use http::request::Parts;
 use quorate_proto::v1;
 use quorate_server_api::budget::{Paced, StreamKind};
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names};
+use quorate_server_api::http::extract::{Asked, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_api::http::wants_websocket;
 use quorate_server_api::websocket::Handshake;
@@ -22,6 +21,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply};
 use super::json::Event;
 use super::services::key;
 use super::{Api, index, websocket};
@@ -66,13 +66,12 @@ pub(super) struct Following {
     ),
 )]
 async fn follow_service(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names(name): Names<String>,
     Asked(following): Asked<Following>,
-    mut request: Parts,
-) -> Result<Response, HttpError> {
-    let headers = &request.headers;
+    mut head: Parts,
+) -> RawReply {
+    let headers = &head.headers;
     // A browser says by itself, when it connects again, what it had last.
     let last = headers.get("last-event-id");
     let last = last.map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
@@ -80,20 +79,18 @@ async fn follow_service(
         Some(index) => index::read(&index)?,
         None => None,
     };
-    let watch = api.registry.watch(
-        &caller,
-        &v1::WatchServiceRequest {
-            service: Some(key(&following.namespace, &name)),
-            known,
-            selector: following.select,
-        },
-    )?;
+    let request = v1::WatchServiceRequest {
+        service: Some(key(&following.namespace, &name)),
+        known,
+        selector: following.select,
+    };
+    let watch = api.registry.watch(&caller, &request)?;
     if !wants_websocket(headers) {
         let alive = KeepAlive::new().interval(KEEPALIVE_INTERVAL);
         let response = Sse::new(events(watch)).keep_alive(alive).into_response();
         return Ok(response.map(|body| Body::new(Paced::new(body, StreamKind::Subscription))));
     }
-    let handshake = Handshake::take(&mut request).map_err(HttpError::invalid)?;
+    let handshake = Handshake::take(&mut head).map_err(HttpError::invalid)?;
     Ok(websocket::accept(handshake, watch))
 }
 

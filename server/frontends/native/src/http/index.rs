@@ -26,20 +26,20 @@ pub(super) fn read(text: &str) -> Result<Option<ViewVersion>, HttpError> {
     }
     let numbers = text.split('-').map(|part| u64::from_str_radix(part, 16));
     let numbers = numbers.collect::<Result<Vec<_>, _>>();
-    let version = match numbers.as_deref() {
-        Ok(&[epoch, revision, content_hash]) => Some(ViewVersion {
-            epoch,
-            revision,
-            content_hash,
-        }),
-        _ => None,
+    let Ok(&[epoch, revision, content_hash]) = numbers.as_deref() else {
+        return Err(not_ours(text));
     };
-    let not_ours = || {
-        HttpError::invalid(format!(
-            "invalid index {text:?}: pass the index from the previous response, or 0"
-        ))
-    };
-    version.map(Some).ok_or_else(not_ours)
+    Ok(Some(ViewVersion {
+        epoch,
+        revision,
+        content_hash,
+    }))
+}
+
+pub(super) fn not_ours(text: &str) -> HttpError {
+    HttpError::invalid(format!(
+        "invalid index {text:?}: pass the index from the previous response, or 0"
+    ))
 }
 
 #[cfg(test)]

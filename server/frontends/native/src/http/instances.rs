@@ -3,16 +3,16 @@
 use std::time::{Duration, SystemTime};
 
 use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, InNamespace, Known, Names};
+use quorate_server_api::http::extract::{Asked, Given, InNamespace, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_types::{ErrorCode, RemovalReason};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply};
 use super::json::{Instance, Removal};
 use super::registration::Registration;
 use super::services::{key, snapshot};
@@ -77,23 +77,17 @@ type ServiceAndInstance = Names<(String, String)>;
     responses((status = 200, body = Registered)),
 )]
 async fn register_instance(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<Registering>,
     Given(body): Given<fields::Fields>,
-) -> Result<Json<Registered>, HttpError> {
-    let registered = api
-        .registry
-        .register(
-            &caller,
-            v1::RegisterRequest {
-                service: Some(key(&place.namespace, &service)),
-                instance: Some(registration::instance(id, &body)?),
-                majority: place.majority,
-            },
-        )
-        .await?;
+) -> Reply<Registered> {
+    let request = v1::RegisterRequest {
+        service: Some(key(&place.namespace, &service)),
+        instance: Some(registration::instance(id, &body)?),
+        majority: place.majority,
+    };
+    let registered = api.registry.register(&caller, request).await?;
     Ok(Json(Registered {
         id: registered.id,
         revision: registered.revision,
@@ -112,11 +106,10 @@ async fn register_instance(
     responses((status = 200, body = Alive)),
 )]
 async fn heartbeat(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<InNamespace>,
-) -> Result<Json<Alive>, HttpError> {
+) -> Reply<Alive> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::HeartbeatRequest { service, id };
     let v1::HeartbeatResponse { ttl_ms } = api.registry.heartbeat(&caller, request).await?;
@@ -133,11 +126,10 @@ async fn heartbeat(
     responses((status = 200, body = Removed)),
 )]
 async fn deregister_instance(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<InNamespace>,
-) -> Result<Json<Removed>, HttpError> {
+) -> Reply<Removed> {
     let service = Some(key(&place.namespace, &service));
     let request = v1::DeregisterRequest {
         service,
@@ -157,18 +149,12 @@ async fn deregister_instance(
     responses((status = 200, body = Instance)),
 )]
 async fn get_instance(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names((service, id)): ServiceAndInstance,
     Asked(place): Asked<InNamespace>,
-) -> Result<Json<Instance>, HttpError> {
-    let known = snapshot(
-        &api,
-        &caller,
-        key(&place.namespace, &service),
-        String::new(),
-    )
-    .await?;
+) -> Reply<Instance> {
+    let key = key(&place.namespace, &service);
+    let known = snapshot(&api, &caller, key, String::new()).await?;
     let instance = known.instances.into_iter().find(|one| one.id == id);
     instance.map(Json).ok_or_else(|| {
         let gone = known.removed.iter().find(|one| one.id == id);

@@ -1,10 +1,7 @@
 //! Scheduled jobs for operators.
 
 use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
 use quorate_server_service::browse::jobs::JobPage;
@@ -14,6 +11,7 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::respond;
 use super::{fields, page};
 
@@ -43,11 +41,7 @@ struct JobSearch {
 ///
 /// Shows those whose keys the user may all read. It searches about 2,000 keys and folders with the prefix.
 #[utoipa::path(get, path = "/v1/jobs", params(JobSearch), responses((status = 200, body = JobPage)))]
-async fn list_jobs(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<JobSearch>,
-) -> Result<Response, HttpError> {
+async fn list_jobs(Call(service, caller): Call, Asked(query): Asked<JobSearch>) -> RawReply {
     let search = || Search {
         prefix: query.prefix.clone(),
         after: query.after.clone(),
@@ -75,11 +69,10 @@ struct JobFiring {
 /// It does not wait for the run. Needs the right `readwrite` on the job's keys. 409 without a replica, or if that time has a run.
 #[utoipa::path(post, path = "/v1/job/fire", request_body = JobFiring, responses((status = 200, body = KeysChanged)))]
 async fn fire_job(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(firing): Given<JobFiring>,
-) -> Result<Json<KeysChanged>, HttpError> {
+) -> Reply<KeysChanged> {
     let fired = service.fire_job(&caller, &firing.name, firing.scheduled_at_ms, firing.why);
     Ok(Json(Box::pin(fired).await?))
 }
@@ -101,10 +94,9 @@ struct JobDeletion {
 /// Needs the right `readwrite` on the job's keys. 409 while it has a replica or a run in progress.
 #[utoipa::path(delete, path = "/v1/job", params(JobDeletion), responses((status = 200, body = KeysChanged)))]
 async fn delete_job(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<JobDeletion>,
-) -> Result<Json<KeysChanged>, HttpError> {
+) -> Reply<KeysChanged> {
     Ok(Json(
         Box::pin(service.delete_job(&caller, &query.name, query.why)).await?,
     ))

@@ -1,6 +1,5 @@
 //! Keys and page positions in a query, and the responses of the routes of keys, locks and users.
 
-use axum::response::Response;
 use futures::TryFutureExt;
 use http::HeaderValue;
 use http::header::CACHE_CONTROL;
@@ -9,6 +8,7 @@ use quorate_server_base::bytes_json::from_hex;
 use quorate_server_base::service_error::ServiceError;
 use serde::Serialize;
 
+use super::call::RawReply;
 use super::page;
 
 /// Bytes that are given as text in the parameter `name`, or as hexadecimal digits in `name_hex`.
@@ -52,7 +52,7 @@ pub(super) fn after<T>(
 /// Responds with a document that can be large. It can hold secrets, so a browser must not store it.
 pub(super) async fn respond<T: Serialize, F: Future<Output = Result<T, ServiceError>>>(
     read: impl Fn() -> F,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let mut response = page::read(|| Box::pin(read()).map_err(HttpError::from)).await?;
     let no_store = HeaderValue::from_static("no-store");
     response.headers_mut().insert(CACHE_CONTROL, no_store);

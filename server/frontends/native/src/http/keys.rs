@@ -1,10 +1,9 @@
 //! Keys for operators: folders, values, history, and audited changes. Programs use etcd's API instead.
 
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, State};
-use axum::response::Response;
+use axum::extract::DefaultBodyLimit;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Text};
+use quorate_server_api::http::extract::{Asked, Text};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::{AnyBytes, from_hex};
 use quorate_server_service::Service;
@@ -17,6 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouterExt;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::{after, bytes, required, respond};
 use super::{fields, page};
 
@@ -55,11 +55,7 @@ struct Folder {
 ///
 /// Shows only the keys that the user may read. The cost depends on the page, not on the number of keys.
 #[utoipa::path(get, path = "/v1/keys", params(Folder), responses((status = 200, body = KeyPage)))]
-async fn list_keys(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<Folder>,
-) -> Result<Response, HttpError> {
+async fn list_keys(Call(service, caller): Call, Asked(query): Asked<Folder>) -> RawReply {
     let listing = Listing {
         prefix: bytes("prefix", &query.prefix, &query.prefix_hex)?,
         delimiter: query.delimiter.as_deref().unwrap_or("/").into(),
@@ -89,10 +85,9 @@ struct PrefixDeletion {
 /// Needs the write right on all of them, and the read right too with `revision`.
 #[utoipa::path(delete, path = "/v1/keys", params(PrefixDeletion), responses((status = 200, body = KeysChanged)))]
 async fn delete_keys(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<PrefixDeletion>,
-) -> Result<Json<KeysChanged>, HttpError> {
+) -> Reply<KeysChanged> {
     let prefix = required("prefix", &query.prefix, &query.prefix_hex)?;
     let deleting = service.delete_prefix(&caller, &prefix, query.revision.map(signed), query.why);
     Ok(Json(Box::pin(deleting).await?))
@@ -115,11 +110,7 @@ struct KeyAt {
 ///
 /// Needs the read right on it.
 #[utoipa::path(get, path = "/v1/key", params(KeyAt), responses((status = 200, body = KeyValue)))]
-async fn get_key(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<KeyAt>,
-) -> Result<Response, HttpError> {
+async fn get_key(Call(service, caller): Call, Asked(query): Asked<KeyAt>) -> RawReply {
     let key = required("key", &query.key, &query.key_hex)?;
     respond(|| service.get_key(&caller, &key, query.revision.map_or(0, signed))).await
 }
@@ -152,11 +143,10 @@ struct KeyPut {
 /// The key keeps its lease. Needs the read and write rights on it.
 #[utoipa::path(put, path = "/v1/key", params(KeyToPut), request_body = KeyPut, responses((status = 200, body = KeysChanged)))]
 async fn put_key(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<KeyToPut>,
     Text(body): Text<MAX_BODY>,
-) -> Result<Json<KeysChanged>, HttpError> {
+) -> Reply<KeysChanged> {
     let key = required("key", &query.key, &query.key_hex)?;
     let put: KeyPut = serde_json::from_str(&body)
         .map_err(|error| HttpError::invalid(format!("invalid request body: {error}")))?;
@@ -190,10 +180,9 @@ struct KeyToDelete {
 /// Needs the write right on it, and the read right too with `mod_revision`.
 #[utoipa::path(delete, path = "/v1/key", params(KeyToDelete), responses((status = 200, body = KeysChanged)))]
 async fn delete_key(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<KeyToDelete>,
-) -> Result<Json<KeysChanged>, HttpError> {
+) -> Reply<KeysChanged> {
     let key = required("key", &query.key, &query.key_hex)?;
     let deleting = service.delete_key(&caller, &key, query.mod_revision.map(signed), query.why);
     Ok(Json(Box::pin(deleting).await?))
@@ -220,11 +209,7 @@ struct Changes {
 ///
 /// Needs the read right on it. For the value of a put, read the key at its `mod_revision`.
 #[utoipa::path(get, path = "/v1/key/history", params(Changes), responses((status = 200, body = KeyHistory)))]
-async fn get_key_history(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<Changes>,
-) -> Result<Response, HttpError> {
+async fn get_key_history(Call(service, caller): Call, Asked(query): Asked<Changes>) -> RawReply {
     let key = required("key", &query.key, &query.key_hex)?;
     let before = after(&query.after, i64::MAX, |text| text.parse().ok().map(signed))?;
     let limit = page::size(query.limit);
@@ -252,10 +237,9 @@ struct Deletions {
 /// Shows only the keys that the user may read. A page ends after 50,000 keys, deleted or not.
 #[utoipa::path(get, path = "/v1/keys/deleted", params(Deletions), responses((status = 200, body = DeletedKeyPage)))]
 async fn list_deleted_keys(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<Deletions>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let prefix = bytes("prefix", &query.prefix, &query.prefix_hex)?;
     let start = after(&query.after, Vec::new(), |text| from_hex(text).ok())?;
     let limit = page::size(query.limit);

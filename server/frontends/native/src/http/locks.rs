@@ -1,10 +1,8 @@
 //! Locks, elections and leases for operators: who holds and who waits, and the revocation of a lease.
 
 use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names, NoQuery};
+use quorate_server_api::http::extract::{Asked, Names, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::from_hex;
 use quorate_server_base::readable::lease_id;
@@ -15,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::{after, bytes, respond};
 use super::{fields, page};
 
@@ -46,11 +45,7 @@ struct LockSearch {
 ///
 /// Shows those for which the user may read all keys under `NAME/`. The cost does not depend on the number of keys.
 #[utoipa::path(get, path = "/v1/locks", params(LockSearch), responses((status = 200, body = LockPage)))]
-async fn list_locks(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<LockSearch>,
-) -> Result<Response, HttpError> {
+async fn list_locks(Call(service, caller): Call, Asked(query): Asked<LockSearch>) -> RawReply {
     let prefix = bytes("prefix", &query.prefix, &query.prefix_hex)?;
     let start = after(&query.after, Vec::new(), |text| from_hex(text).ok())?;
     let limit = page::size(query.limit);
@@ -78,11 +73,7 @@ struct Contenders {
 ///
 /// A free lock has no contenders. Needs the read right on all keys under `NAME/`.
 #[utoipa::path(get, path = "/v1/lock", params(Contenders), responses((status = 200, body = LockQueue)))]
-async fn get_lock(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<Contenders>,
-) -> Result<Response, HttpError> {
+async fn get_lock(Call(service, caller): Call, Asked(query): Asked<Contenders>) -> RawReply {
     let name = bytes("name", &query.name, &query.name_hex)?;
     let position = after(&query.after, (0, 0), |text| {
         let (token, lease) = text.split_once('_')?;
@@ -97,11 +88,10 @@ async fn get_lock(
 /// The ID is hexadecimal. Any user may read a lease's time; its keys need the read right on all of them.
 #[utoipa::path(get, path = "/v1/leases/{id}", responses((status = 200, body = Lease)))]
 async fn get_lease(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(id): Names<String>,
     Asked(NoQuery {}): Asked<NoQuery>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let id = parse_id(&id)?;
     respond(|| service.get_lease(&caller, id)).await
 }
@@ -126,11 +116,10 @@ struct LeaseRevoked {
 /// The ID is hexadecimal. Needs the write right on all its keys.
 #[utoipa::path(delete, path = "/v1/leases/{id}", params(Revocation), responses((status = 200, body = LeaseRevoked)))]
 async fn revoke_lease(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(id): Names<String>,
     Asked(query): Asked<Revocation>,
-) -> Result<Json<LeaseRevoked>, HttpError> {
+) -> Reply<LeaseRevoked> {
     let id = parse_id(&id)?;
     Box::pin(service.revoke_lease(&caller, id, query.why)).await?;
     Ok(Json(LeaseRevoked { id: lease_id(id) }))

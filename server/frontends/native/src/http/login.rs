@@ -1,7 +1,6 @@
 //! Logging in over HTTP, with a password or by single sign-on: a token for programs, a cookie for a browser's `EventSource` and WebSocket.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -22,6 +21,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
+
+use super::call::RawReply;
 
 const NO_STORE: [(header::HeaderName, &str); 1] = [(header::CACHE_CONTROL, "no-store")];
 const EXPECTED: &str = "send {\"user\": \"NAME\", \"password\": \"PASSWORD\"}, optionally with \"cookie\": true, or use \
@@ -119,31 +120,27 @@ async fn log_in(
     headers: HeaderMap,
     // Not a struct, because serde's errors quote values.
     Given(body): Given<Value>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let form = match body {
         Value::Object(fields) => form(fields, &headers),
         _ => None,
     };
-    let LoginRequest {
-        user,
-        password,
-        cookie,
-    } = form.ok_or_else(|| HttpError::invalid(format!("invalid login request: {EXPECTED}")))?;
-    if cookie {
+    let login =
+        form.ok_or_else(|| HttpError::invalid(format!("invalid login request: {EXPECTED}")))?;
+    if login.cookie {
         policy.check_host(&uri, &headers)?;
     }
-    let login = service.log_in(&caller, user.clone(), password).await;
-    let (token, ttl) = login.map_err(failed)?;
-    Ok(logged_in(user, token, ttl, cookie.then_some(&headers)))
+    let user = login.user;
+    let granted = service.log_in(&caller, user.clone(), login.password).await;
+    let (token, ttl) = granted.map_err(failed)?;
+    Ok(logged_in(
+        Session { user, token, ttl },
+        login.cookie.then_some(&headers),
+    ))
 }
 
 /// `for_cookie` has the headers of a request for a cookie.
-fn logged_in(
-    user: String,
-    token: String,
-    ttl: Duration,
-    for_cookie: Option<&HeaderMap>,
-) -> Response {
+fn logged_in(Session { user, token, ttl }: Session, for_cookie: Option<&HeaderMap>) -> Response {
     // Without a lifetime of its own, because each use extends a simple token.
     let cookie = for_cookie.map(|request| set_cookie(&token, "", request));
     let response = LoginResponse {
@@ -178,7 +175,7 @@ async fn begin_sso(
     State(service): State<Service>,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<SsoBeginRequest>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let begun = service.begin_sso(&request.redirect_uri).await?;
     let response = SsoBeginResponse {
         url: begun.url,
@@ -206,7 +203,7 @@ async fn finish_sso(
     uri: Uri,
     headers: HeaderMap,
     Given(request): Given<SsoFinishRequest>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     if request.cookie {
         policy.check_host(&uri, &headers)?;
     }
@@ -215,13 +212,8 @@ async fn finish_sso(
         verifier: request.verifier,
         redirect_uri: request.redirect_uri,
     };
-    let Session { user, token, ttl } = service.finish_sso(&caller, &grant).await?;
-    Ok(logged_in(
-        user,
-        token,
-        ttl,
-        request.cookie.then_some(&headers),
-    ))
+    let session = service.finish_sso(&caller, &grant).await?;
+    Ok(logged_in(session, request.cookie.then_some(&headers)))
 }
 
 /// Ends the request's token, and deletes the login cookie.

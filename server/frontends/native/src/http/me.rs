@@ -1,7 +1,6 @@
 //! `GET /v1/me`: the caller's user and rights, and the server that responds.
 
 use axum::Json;
-use axum::extract::State;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use http::HeaderMap;
@@ -10,14 +9,15 @@ use quorate_proto::authpb::permission::Type;
 use quorate_proto::v1;
 use quorate_server_api::caller;
 use quorate_server_api::http::credentials;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
 use quorate_types::DEFAULT_NAMESPACE;
 use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
+
+use super::call::{Call, Reply};
 
 #[derive(Serialize, ToSchema)]
 struct Me {
@@ -90,13 +90,12 @@ pub(super) fn routes() -> Routes<Service> {
 /// Open to any user. Needs no quorum.
 #[utoipa::path(get, path = "/v1/me", responses((status = 200, body = Me)))]
 async fn get_me(
-    State(service): State<Service>,
-    Known(known): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     headers: HeaderMap,
-) -> Result<Json<Me>, HttpError> {
-    let (name, has_leader) = service.name_and_has_leader(&known)?;
-    let me = service.who_am_i(&known, v1::WhoAmIRequest {}).await?;
+) -> Reply<Me> {
+    let (name, has_leader) = service.name_and_has_leader(&caller)?;
+    let me = service.who_am_i(&caller, v1::WhoAmIRequest {}).await?;
     let has_token = credentials::cookie(&headers).is_some()
         || caller::from_headers(&headers).credentials.has_token();
     let roles = || me.roles.iter();

@@ -1,11 +1,12 @@
 //! The HTTP API below `/v1`: JSON on the client port, over the same operations as gRPC.
 //!
-//! - `login`: tokens and cookies; `fields`, `registration`: the accepted spellings;
+//! - `call`: a handler's caller and reply; `login`: tokens and cookies; `fields`, `registration`: the accepted spellings;
 //! - `json`: the registry's documents; `index`: a reader's position in a service;
 //! - every other module has the routes of one subject, as a thin adapter over `Service` or `RegistryService`.
 
 mod alerts;
 
+mod call;
 mod cluster;
 mod configs;
 

@@ -1,11 +1,13 @@
 //! Bounds a page of JSON: its search, the number of its items, and the memory that it takes until it is sent.
 
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use http::header::CONTENT_TYPE;
 use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
 use quorate_types::ErrorCode;
 use serde::Serialize;
+
+use super::call::RawReply;
 
 const DEFAULT_SIZE: u32 = 50;
 const MAX_SIZE: u32 = 200;
@@ -33,7 +35,7 @@ pub(super) fn check_search(search: &str) -> Result<(), HttpError> {
 /// Runs a read within the response budget, through [`budget::read`], and responds with its result as JSON.
 pub(super) async fn read<T: Serialize, F: Future<Output = Result<T, HttpError>>>(
     mut handler: impl FnMut() -> F,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let body = budget::read(|| encode(handler())).await?;
     Ok(([(CONTENT_TYPE, "application/json")], body.send()).into_response())
 }

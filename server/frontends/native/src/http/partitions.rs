@@ -1,9 +1,7 @@
 //! Partition groups for operators.
 
-use axum::extract::State;
-use axum::response::Response;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::extract::Asked;
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
 use quorate_server_service::browse::partitions::{
@@ -14,6 +12,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply};
 use super::key_query::{after, respond};
 use super::{fields, page};
 
@@ -40,10 +39,9 @@ struct GroupSearch {
 /// Shows those whose keys the user may all read. It searches about 2,000 keys and folders with the prefix.
 #[utoipa::path(get, path = "/v1/partition-groups", params(GroupSearch), responses((status = 200, body = PartitionGroupPage)))]
 async fn list_partition_groups(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<GroupSearch>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let search = || Search {
         prefix: query.prefix.clone(),
         after: query.after.clone(),
@@ -89,10 +87,9 @@ struct GroupQuery {
 /// Needs the read right on all the group's keys.
 #[utoipa::path(get, path = "/v1/partition-group", params(GroupQuery), responses((status = 200, body = PartitionGroupDetails)))]
 async fn get_partition_group(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<GroupQuery>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     if query.name.is_empty() {
         return Err(HttpError::invalid("the name is empty; pass a group's name"));
     }

@@ -1,13 +1,15 @@
 //! Traffic policies: the same calls as `quorate.v1.Policies`. A document is the request's body, as YAML or JSON.
 
+use std::mem::take;
+
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::DefaultBodyLimit;
 use axum::response::IntoResponse;
 use http::header::CONTENT_TYPE;
 use quorate_proto::v1;
 use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names, Text};
+use quorate_server_api::http::extract::{Asked, InNamespace, Names, Text};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::policy_json;
 use quorate_server_base::policy_json::{
@@ -19,11 +21,11 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouterExt;
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch, signature};
 use super::fields;
-use super::services::{SEPARATOR, key};
+use super::services::{SEPARATOR, after, key};
 
 type File = Text<MAX_POLICY_FILE_BYTES>;
-type Response<T> = Result<Json<T>, HttpError>;
 
 pub(super) fn routes() -> Routes<Service> {
     let routes: Routes<Service> = vec![
@@ -80,11 +82,7 @@ impl Changing {
             dry_run: self.dry_run,
             preview: self.dry_run,
             force: self.force,
-            signature: Some(v1::Signature {
-                by: std::mem::take(&mut self.by),
-                why: std::mem::take(&mut self.why),
-                ..Default::default()
-            }),
+            signature: signature(take(&mut self.by), take(&mut self.why)),
         }))
     }
 
@@ -190,16 +188,12 @@ struct Calling {
     responses((status = 200, body = PolicyChanges)),
 )]
 async fn apply_policies(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(changing): Asked<Changing>,
     Text(text): File,
-) -> Response<PolicyChanges> {
-    changed(
-        service
-            .apply_policy(&caller, changing.apply(None, text)?)
-            .await?,
-    )
+) -> Reply<PolicyChanges> {
+    let request = changing.apply(None, text)?;
+    changed(service.apply_policy(&caller, request).await?)
 }
 
 /// Stores one document.
@@ -213,17 +207,13 @@ async fn apply_policies(
     responses((status = 200, body = PolicyChanges)),
 )]
 async fn put_policy(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(changing): Asked<Changing>,
     Text(text): File,
-) -> Response<PolicyChanges> {
-    changed(
-        service
-            .apply_policy(&caller, changing.apply(Some(&name), text)?)
-            .await?,
-    )
+) -> Reply<PolicyChanges> {
+    let request = changing.apply(Some(&name), text)?;
+    changed(service.apply_policy(&caller, request).await?)
 }
 
 /// Deletes a policy; its history stays.
@@ -234,12 +224,11 @@ async fn put_policy(
     responses((status = 200, body = PolicyChanges)),
 )]
 async fn delete_policy(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
     Text(body): File,
-) -> Response<PolicyChanges> {
+) -> Reply<PolicyChanges> {
     require_no_body(&body)?;
     let request = v1::DeletePolicyRequest {
         service: Some(key(&changing.namespace, &name)),
@@ -260,17 +249,16 @@ async fn delete_policy(
     responses((status = 200, body = PolicyChanges)),
 )]
 async fn rollback_policy(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(mut changing): Asked<Changing>,
     Text(body): File,
-) -> Response<PolicyChanges> {
+) -> Reply<PolicyChanges> {
     require_no_body(&body)?;
     let request = v1::RollbackPolicyRequest {
         service: Some(key(&changing.namespace, &name)),
         to_revision: changing.to.take().unwrap_or(0),
-        fail_if_empty: std::mem::take(&mut changing.fail_if_empty),
+        fail_if_empty: take(&mut changing.fail_if_empty),
         options: changing.options()?.map(|options| v1::PolicyChangeOptions {
             preview: true,
             ..options
@@ -289,31 +277,27 @@ fn require_no_body(body: &str) -> Result<(), HttpError> {
     }
 }
 
-fn changed(outcome: v1::PolicyChanges) -> Response<PolicyChanges> {
-    Ok(Json(policy_json::changes(
-        &budget::written(outcome)?.send(),
-    )))
+fn changed(outcome: v1::PolicyChanges) -> Reply<PolicyChanges> {
+    let outcome = budget::written(outcome)?.send();
+    Ok(Json(policy_json::changes(&outcome)))
 }
 
 /// Lists policies, sorted by name.
 #[utoipa::path(get, path = "/v1/policies", params(Listing), responses((status = 200, body = Policies)))]
 async fn list_policies(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(listing): Asked<Listing>,
-) -> Response<Policies> {
+) -> Reply<Policies> {
     super::page::check_search(&listing.search)?;
     let request = v1::ListPoliciesRequest {
-        after: listing
-            .after
-            .map(|after| super::services::after(&listing.namespace, &after)),
+        after: listing.after.map(|text| after(&listing.namespace, &text)),
         namespace: listing.namespace,
         limit: listing.limit,
         contents: listing.contents,
         deleted: false,
     };
     let search = || service.search_policies(&caller, request.clone(), listing.search.clone());
-    let page = budget::read(search).await?.send();
+    let page = fetch(search).await?;
     let last = page.policies.last().filter(|_| page.more);
     let last = last.and_then(|last| last.service.as_ref());
     Ok(Json(Policies {
@@ -328,18 +312,17 @@ async fn list_policies(
 /// The service `*` is the namespace's defaults.
 #[utoipa::path(get, path = "/v1/policies/{service}", params(Reading), responses((status = 200, body = Policy)))]
 async fn get_policy(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(reading): Asked<Reading>,
-) -> Response<Policy> {
+) -> Reply<Policy> {
     let key = key(&reading.namespace, &name);
     let request = v1::GetPolicyRequest {
         service: Some(key.clone()),
         revision: reading.revision,
     };
-    let found = budget::read(|| service.get_policy(&caller, request.clone())).await?;
-    Ok(Json(policy_json::policy(&key, &found.send())))
+    let found = fetch(|| service.get_policy(&caller, request.clone())).await?;
+    Ok(Json(policy_json::policy(&key, &found)))
 }
 
 /// Lists the revisions of a policy.
@@ -350,17 +333,14 @@ async fn get_policy(
     responses((status = 200, body = PolicyHistory)),
 )]
 async fn get_policy_history(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(InNamespace { namespace }): Asked<InNamespace>,
-) -> Response<PolicyHistory> {
+) -> Reply<PolicyHistory> {
     let request = v1::PolicyHistoryRequest {
         service: Some(key(&namespace, &name)),
     };
-    let found = budget::read(|| service.policy_history(&caller, request.clone()))
-        .await?
-        .send();
+    let found = fetch(|| service.policy_history(&caller, request.clone())).await?;
     let revisions = found.revisions.iter().map(policy_json::revision).collect();
     Ok(Json(PolicyHistory { revisions }))
 }
@@ -373,17 +353,16 @@ async fn get_policy_history(
     responses((status = 200, body = PolicyStatus)),
 )]
 async fn get_policy_status(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(InNamespace { namespace }): Asked<InNamespace>,
-) -> Response<PolicyStatus> {
+) -> Reply<PolicyStatus> {
     let key = key(&namespace, &name);
     let request = v1::PolicyStatusRequest {
         service: Some(key.clone()),
     };
-    let found = budget::read(|| service.policy_status(&caller, request.clone())).await?;
-    Ok(Json(policy_json::status(&key, &found.send())))
+    let found = fetch(|| service.policy_status(&caller, request.clone())).await?;
+    Ok(Json(policy_json::status(&key, &found)))
 }
 
 /// Shows how one call is routed.
@@ -394,13 +373,12 @@ async fn get_policy_status(
     responses((status = 200, body = PolicyExplanation)),
 )]
 async fn explain_call(
-    service: State<Service>,
-    caller: Known,
+    call: Call,
     name: Names<String>,
-    call: Asked<Calling>,
+    asked: Asked<Calling>,
     file: File,
-) -> Response<PolicyExplanation> {
-    explain_call_with_policy(service, caller, name, call, file).await
+) -> Reply<PolicyExplanation> {
+    explain_call_with_policy(call, name, asked, file).await
 }
 
 /// Shows how one call would be routed under a document that is not stored.
@@ -412,12 +390,11 @@ async fn explain_call(
     responses((status = 200, body = PolicyExplanation)),
 )]
 async fn explain_call_with_policy(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(call): Asked<Calling>,
     Text(text): File,
-) -> Response<PolicyExplanation> {
+) -> Reply<PolicyExplanation> {
     let label = |pair: &str| match pair.split_once('=') {
         Some((key, value)) => Ok((key.trim().to_owned(), value.trim().to_owned())),
         None => Err(HttpError::invalid(
@@ -438,8 +415,8 @@ async fn explain_call_with_policy(
         baggage: call.baggage,
         text,
     };
-    let way = budget::read(|| service.explain_policy(&caller, request.clone())).await?;
-    Ok(Json(policy_json::explanation(way.send())))
+    let way = fetch(|| service.explain_policy(&caller, request.clone())).await?;
+    Ok(Json(policy_json::explanation(way)))
 }
 
 /// Reads the JSON Schema of a policy document.

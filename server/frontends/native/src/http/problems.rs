@@ -1,9 +1,6 @@
 //! `GET /v1/problems`: the problems of services and jobs.
 
-use axum::extract::State;
-use axum::response::Response;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::extract::Asked;
 use quorate_server_api::http::routing::Routes;
 use quorate_server_diagnosis::ProblemList;
 use quorate_server_service::Service;
@@ -11,6 +8,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply};
 use super::{fields, page};
 
 const DEFAULT_LIMIT: usize = 50;
@@ -38,10 +36,9 @@ struct Parameters {
 /// be one report interval old, and those of jobs a second. Needs no quorum.
 #[utoipa::path(get, path = "/v1/problems", params(Parameters), responses((status = 200, body = ProblemList)))]
 async fn list_problems(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let limit = match parameters.limit as usize {
         0 => DEFAULT_LIMIT,
         limit => limit.min(MAX_LIMIT),

@@ -4,13 +4,12 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{DefaultBodyLimit, State};
-use axum::response::Response;
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use quorate_proto::queue::delay_ms;
 use quorate_proto::v1::queue_change::Action;
 use quorate_proto::v1::{self, list_queue_items_request, queue_control, queue_finish};
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::{AnyBytes, from_hex, to_hex};
 use quorate_server_service::{Caller, Service};
@@ -20,6 +19,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouterExt as _;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::{after, respond};
 use super::{fields, page};
 
@@ -150,10 +150,9 @@ struct QueueItemPage {
 /// Needs the read right on the queue's keys.
 #[utoipa::path(get, path = "/v1/queue/items", params(ItemListing), responses((status = 200, body = QueueItemPage)))]
 async fn list_queue_items(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<ItemListing>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     use list_queue_items_request::State;
     let state = match query.state {
         QueueItemState::Ready => State::Ready,
@@ -217,11 +216,10 @@ struct QueuePutResult {
 #[utoipa::path(post, path = "/v1/queue/items", request_body = QueuePutRequest,
     responses((status = 200, body = QueuePutResult)))]
 async fn put_queue_items(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<QueuePutRequest>,
-) -> Result<Json<QueuePutResult>, HttpError> {
+) -> Reply<QueuePutResult> {
     let mut put = v1::QueuePut::default();
     for item in request.items {
         put.items.push(v1::NewQueueItem {
@@ -283,11 +281,10 @@ async fn revoke(service: &Service, caller: &Caller, id: i64) {
 #[utoipa::path(post, path = "/v1/queue/claim", request_body = QueueClaimRequest,
     responses((status = 200, body = QueueClaimResult)))]
 async fn claim_queue_item(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<QueueClaimRequest>,
-) -> Result<Json<QueueClaimResult>, HttpError> {
+) -> Reply<QueueClaimResult> {
     let ttl = duration("ttl", request.ttl.as_deref())?.unwrap_or(DEFAULT_TTL);
     let wait = duration("wait", request.wait.as_deref())?.unwrap_or_default();
     if ttl.is_zero() || wait > MAX_WAIT.min(ttl / 2) {
@@ -383,11 +380,10 @@ struct QueueFinishResult {
 #[utoipa::path(post, path = "/v1/queue/finish", request_body = QueueFinishRequest,
     responses((status = 200, body = QueueFinishResult)))]
 async fn finish_queue_item(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<QueueFinishRequest>,
-) -> Result<Json<QueueFinishResult>, HttpError> {
+) -> Reply<QueueFinishResult> {
     let verb = match request.action {
         QueueItemEnd::Ack => queue_finish::Verb::Ack,
         QueueItemEnd::Release => queue_finish::Verb::Release,
@@ -452,11 +448,10 @@ struct QueueControlResult {
 #[utoipa::path(post, path = "/v1/queue/control", request_body = QueueControlRequest,
     responses((status = 200, body = QueueControlResult)))]
 async fn control_queue(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(request): Given<QueueControlRequest>,
-) -> Result<Json<QueueControlResult>, HttpError> {
+) -> Reply<QueueControlResult> {
     use queue_control::Verb;
     let verb = match request.action {
         QueueAction::Pause => Verb::Pause,

@@ -1,9 +1,7 @@
 //! Work queues for operators.
 
-use axum::extract::State;
-use axum::response::Response;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::extract::Asked;
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::from_hex;
 use quorate_server_service::Service;
@@ -13,6 +11,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply};
 use super::key_query::{after, respond};
 use super::{fields, page};
 
@@ -38,11 +37,7 @@ struct QueueSearch {
 ///
 /// Shows those whose keys the user may all read. It searches about 2,000 keys and folders with the prefix.
 #[utoipa::path(get, path = "/v1/queues", params(QueueSearch), responses((status = 200, body = QueuePage)))]
-async fn list_queues(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<QueueSearch>,
-) -> Result<Response, HttpError> {
+async fn list_queues(Call(service, caller): Call, Asked(query): Asked<QueueSearch>) -> RawReply {
     let search = || Search {
         prefix: query.prefix.clone(),
         after: query.after.clone(),
@@ -72,10 +67,9 @@ struct DeadLetters {
 /// Needs the read right on the keys of all of them.
 #[utoipa::path(get, path = "/v1/queue/dead-letters", params(DeadLetters), responses((status = 200, body = DeadLetterPage)))]
 async fn list_dead_letters(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<DeadLetters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     if query.name.is_empty() {
         return Err(HttpError::invalid("the name is empty; pass a queue's name"));
     }

@@ -1,11 +1,8 @@
 //! Quotas: the calls of `quorate.v1.Quotas`, in JSON.
 
 use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1;
-use quorate_server_api::budget;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::quota_json::{Quota, QuotaUse};
 use quorate_server_base::quota_terms::change_limits;
@@ -14,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch, signature};
 use super::{fields, page};
 
 pub(super) fn routes() -> Routes<Service> {
@@ -112,10 +110,9 @@ struct Deletion {
 /// discover or register. Needs no quorum.
 #[utoipa::path(get, path = "/v1/quotas", params(Listing), responses((status = 200, body = QuotaList)))]
 async fn list_quotas(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(listing): Asked<Listing>,
-) -> Result<Json<QuotaList>, HttpError> {
+) -> Reply<QuotaList> {
     page::check_search(&listing.search)?;
     let subject = v1::QuotaSubject {
         user: listing.user,
@@ -127,8 +124,8 @@ async fn list_quotas(
         offset: listing.after,
         limit: page::size(listing.limit) as u32,
     };
-    let listed = budget::read(|| service.list_quotas(&caller, request.clone())).await?;
-    let (listed, end) = (listed.send(), request.offset.saturating_add(request.limit));
+    let listed = fetch(|| service.list_quotas(&caller, request.clone())).await?;
+    let end = request.offset.saturating_add(request.limit);
     Ok(Json(QuotaList {
         entries: listed.entries.into_iter().map(Into::into).collect(),
         matching: listed.matching,
@@ -142,11 +139,10 @@ async fn list_quotas(
 /// Needs the role `root`.
 #[utoipa::path(post, path = "/v1/quotas", request_body = QuotaChange, responses((status = 200, body = QuotaChanged)))]
 async fn set_quota(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(change): Given<QuotaChange>,
-) -> Result<Json<QuotaChanged>, HttpError> {
+) -> Reply<QuotaChanged> {
     let limits = [
         change.instances,
         change.stored_bytes,
@@ -178,27 +174,11 @@ async fn set_quota(
 ///
 /// Returns the deleted quota. Needs the role `root`.
 #[utoipa::path(delete, path = "/v1/quotas", params(Deletion), responses((status = 200, body = Quota)))]
-async fn delete_quota(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(Deletion {
-        user,
-        namespace,
-        by,
-        why,
-    }): Asked<Deletion>,
-) -> Result<Json<Quota>, HttpError> {
+async fn delete_quota(Call(service, caller): Call, Asked(query): Asked<Deletion>) -> Reply<Quota> {
+    let (user, namespace) = (query.user, query.namespace);
     let request = v1::DeleteQuotaRequest {
         subject: Some(v1::QuotaSubject { user, namespace }),
-        signature: signature(by, why),
+        signature: signature(query.by, query.why),
     };
     Ok(Json(service.delete_quota(&caller, request).await?.into()))
-}
-
-fn signature(by: String, why: String) -> Option<v1::Signature> {
-    Some(v1::Signature {
-        by,
-        why,
-        ..Default::default()
-    })
 }

@@ -1,13 +1,11 @@
 //! Roles and their permissions on keys and services, for root.
 
 use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use quorate_proto::authpb::Permission;
 use quorate_proto::authpb::permission::Type;
 use quorate_proto::{etcdserverpb as pb, v1};
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::bytes_json::AnyBytes;
 use quorate_server_base::role_json::{
@@ -19,6 +17,7 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::respond;
 use super::users::{AccessChanged, Changed, changed, precise};
 use super::{fields, page};
@@ -50,11 +49,7 @@ struct RoleSearch {
 ///
 /// Needs the role `root`.
 #[utoipa::path(get, path = "/v1/roles", params(RoleSearch), responses((status = 200, body = RolePage)))]
-async fn list_roles(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<RoleSearch>,
-) -> Result<Response, HttpError> {
+async fn list_roles(Call(service, caller): Call, Asked(query): Asked<RoleSearch>) -> RawReply {
     let search = NameSearch {
         search: query.search,
         after: query.after,
@@ -76,8 +71,7 @@ struct RoleAddition {
 /// Needs the role `root`.
 #[utoipa::path(post, path = "/v1/roles", request_body = RoleAddition, responses((status = 200, body = AccessChanged)))]
 async fn add_role(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(body): Given<RoleAddition>,
 ) -> Changed {
@@ -98,27 +92,16 @@ struct OneRole {
 ///
 /// Needs the role `root`.
 #[utoipa::path(get, path = "/v1/role", params(OneRole), responses((status = 200, body = Role)))]
-async fn get_role(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<OneRole>,
-) -> Result<Json<Role>, HttpError> {
-    service
-        .get_role(&caller, &query.name)
-        .await
-        .map(Json)
-        .map_err(precise)
+async fn get_role(Call(service, caller): Call, Asked(query): Asked<OneRole>) -> Reply<Role> {
+    let role = service.get_role(&caller, &query.name).await;
+    role.map(Json).map_err(precise)
 }
 
 /// Deletes a role, and takes it from its users.
 ///
 /// Needs the role `root`.
 #[utoipa::path(delete, path = "/v1/role", params(OneRole), responses((status = 200, body = AccessChanged)))]
-async fn delete_role(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<OneRole>,
-) -> Changed {
+async fn delete_role(Call(service, caller): Call, Asked(query): Asked<OneRole>) -> Changed {
     let request = pb::AuthRoleDeleteRequest { role: query.name };
     changed(&service, service.role_delete(&caller, request)).await
 }
@@ -147,8 +130,7 @@ struct KeyGrant {
 /// Needs the role `root`.
 #[utoipa::path(put, path = "/v1/role/keys", params(OneRole), request_body = KeyGrant, responses((status = 200, body = AccessChanged)))]
 async fn set_key_rights(
-    State(service): State<Service>,
-    Known(mut caller): Known,
+    Call(service, mut caller): Call,
     Asked(query): Asked<OneRole>,
     Given(grant): Given<KeyGrant>,
 ) -> Changed {
@@ -222,8 +204,7 @@ struct ServiceGrant {
 /// Needs the role `root`.
 #[utoipa::path(put, path = "/v1/role/services", params(OneRole), request_body = ServiceGrant, responses((status = 200, body = AccessChanged)))]
 async fn set_service_rights(
-    State(service): State<Service>,
-    Known(mut caller): Known,
+    Call(service, mut caller): Call,
     Asked(query): Asked<OneRole>,
     Given(grant): Given<ServiceGrant>,
 ) -> Changed {

@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1::{self, RolloutAction};
 use quorate_rollout::RolloutDocument;
-use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, InNamespace, Known, Names};
+use quorate_server_api::http::extract::{Asked, Given, InNamespace, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Service;
 use quorate_traffic::name_matches;
@@ -16,10 +14,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch, signature};
 use super::fields;
 use super::services::{SEPARATOR, after, key};
-
-type Response<T> = Result<Json<T>, HttpError>;
 
 pub(super) fn routes() -> Routes<Service> {
     vec![
@@ -91,18 +88,15 @@ struct Rollouts {
 /// Without events, and with the evidence of the last transition.
 #[utoipa::path(get, path = "/v1/rollouts", params(Listing), responses((status = 200, body = Rollouts)))]
 async fn list_rollouts(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(listing): Asked<Listing>,
-) -> Response<Rollouts> {
+) -> Reply<Rollouts> {
     super::page::check_search(&listing.search)?;
     let cursor = listing.after.map(|text| after(&listing.namespace, &text));
     let request = v1::ListRolloutsRequest {
         namespace: listing.namespace,
     };
-    let listed = budget::read(|| service.list_rollouts(&caller, request.clone()))
-        .await?
-        .send();
+    let listed = fetch(|| service.list_rollouts(&caller, request.clone())).await?;
     let mut matching = BTreeMap::new();
     for rollout in listed.rollouts {
         let v1::ServiceKey { namespace, name } = rollout.service.clone().unwrap_or_default();
@@ -141,16 +135,15 @@ async fn list_rollouts(
     responses((status = 200, body = RolloutDocument)),
 )]
 async fn get_rollout(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(place): Asked<InNamespace>,
-) -> Response<RolloutDocument> {
+) -> Reply<RolloutDocument> {
     let request = v1::GetRolloutRequest {
         service: Some(key(&place.namespace, &name)),
     };
-    let rollout = budget::read(|| service.get_rollout(&caller, request.clone())).await?;
-    Ok(Json(rollout.send().into()))
+    let rollout = fetch(|| service.get_rollout(&caller, request.clone())).await?;
+    Ok(Json(rollout.into()))
 }
 
 /// Starts, pauses, resumes, promotes or aborts a rollout.
@@ -164,12 +157,11 @@ async fn get_rollout(
     responses((status = 200, body = RolloutDocument)),
 )]
 async fn change_rollout(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names((name, action)): Names<(String, Action)>,
     Asked(place): Asked<InNamespace>,
     Given(change): Given<Change>,
-) -> Response<RolloutDocument> {
+) -> Reply<RolloutDocument> {
     let action = match (action, change.full) {
         (Action::Start, false) => RolloutAction::Start,
         (Action::Pause, false) => RolloutAction::Pause,
@@ -182,11 +174,7 @@ async fn change_rollout(
     let request = v1::ChangeRolloutRequest {
         service: Some(key(&place.namespace, &name)),
         action: action.into(),
-        signature: Some(v1::Signature {
-            by: change.by,
-            why: change.why,
-            ..Default::default()
-        }),
+        signature: signature(change.by, change.why),
     };
     let rollout = Box::pin(service.change_rollout_at(&caller, request, change.if_step)).await?;
     Ok(Json(rollout.into()))

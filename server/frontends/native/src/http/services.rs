@@ -3,17 +3,16 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1;
-use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names};
+use quorate_server_api::http::extract::{Asked, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::Caller;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch};
 use super::json::{Service, Summary};
 use super::{Api, fields, index};
 
@@ -58,10 +57,9 @@ pub(super) struct Services {
 /// Lists services, sorted by name.
 #[utoipa::path(get, path = "/v1/services", params(Listing), responses((status = 200, body = Services)))]
 async fn list_services(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Asked(listing): Asked<Listing>,
-) -> Result<Json<Services>, HttpError> {
+) -> Reply<Services> {
     let after = listing.after.map(|text| after(&listing.namespace, &text));
     let request = v1::ListServicesRequest {
         namespace: listing.namespace,
@@ -69,8 +67,8 @@ async fn list_services(
         after,
         matching: None,
     };
-    let page = budget::read(|| api.registry.list_services(&caller, request.clone())).await?;
-    let page = page.send();
+    let page = fetch(|| api.registry.list_services(&caller, request.clone())).await?;
+
     let last = page.services.last().filter(|_| page.more);
     let next = last.and_then(|last| last.service.as_ref());
     Ok(Json(Services {
@@ -116,11 +114,10 @@ pub(super) struct Reading {
 /// before a restart, returns immediately.
 #[utoipa::path(get, path = "/v1/services/{service}", params(Reading), responses((status = 200, body = Service)))]
 async fn get_service(
-    State(api): State<Api>,
-    Known(caller): Known,
+    Call(api, caller): Call<Api>,
     Names(name): Names<String>,
     Asked(reading): Asked<Reading>,
-) -> Result<Json<Service>, HttpError> {
+) -> Reply<Service> {
     let service = key(&reading.namespace, &name);
     let wait = reading.wait.unwrap_or(WAIT);
     if wait > LONGEST_WAIT {
@@ -141,9 +138,8 @@ async fn get_service(
         }
         None => {}
     }
-    snapshot(&api, &caller, service, reading.select)
-        .await
-        .map(Json)
+    let snapshot = snapshot(&api, &caller, service, reading.select).await?;
+    Ok(Json(snapshot))
 }
 
 /// Returns when there is something newer, or after a while.
@@ -155,14 +151,12 @@ async fn news(
     known: v1::ViewVersion,
     wait: Duration,
 ) -> Result<(), HttpError> {
-    let mut watch = api.registry.watch(
-        caller,
-        &v1::WatchServiceRequest {
-            service: Some(service.clone()),
-            known: Some(known),
-            selector: selector.to_owned(),
-        },
-    )?;
+    let request = v1::WatchServiceRequest {
+        service: Some(service.clone()),
+        known: Some(known),
+        selector: selector.to_owned(),
+    };
+    let mut watch = api.registry.watch(caller, &request)?;
     // All who are told of a change together would otherwise come back together for good.
     let wait = wait + wait.mul_f64(fastrand::f64() / 16.0);
     match tokio::time::timeout(wait, watch.next()).await {
@@ -180,8 +174,8 @@ pub(super) async fn snapshot(
 ) -> Result<Service, HttpError> {
     let service = Some(service);
     let request = v1::DiscoverRequest { service, selector };
-    let response = budget::read(|| api.registry.discover(caller, request.clone())).await?;
-    Ok(response.send().snapshot.unwrap_or_default().into())
+    let response = fetch(|| api.registry.discover(caller, request.clone())).await?;
+    Ok(response.snapshot.unwrap_or_default().into())
 }
 
 /// A service's name as it comes in; the registry checks it.

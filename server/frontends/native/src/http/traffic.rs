@@ -3,18 +3,16 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1;
-use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names};
+use quorate_server_api::http::extract::{Asked, Names};
 use quorate_server_api::http::routing::Routes;
-use quorate_server_service::Caller;
 use quorate_traffic::view::{Graph, SEPARATOR, Traffic};
 use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::routes;
 
+use super::call::{Call, Reply, fetch};
 use super::{Api, fields};
 
 pub(super) fn routes() -> Routes<Api> {
@@ -86,68 +84,50 @@ impl Parameters {
     }
 }
 
-async fn page(
-    api: &Api,
-    caller: &Caller,
-    query: v1::TrafficQuery,
-) -> Result<Json<Traffic>, HttpError> {
-    let page = budget::read(|| api.registry.query_traffic(caller, query.clone())).await?;
-    Ok(Json(page.send().into()))
+async fn page(Call(api, caller): Call<Api>, query: v1::TrafficQuery) -> Reply<Traffic> {
+    let page = fetch(|| api.registry.query_traffic(&caller, query.clone())).await?;
+    Ok(Json(page.into()))
 }
 
-async fn graph(
-    api: &Api,
-    caller: &Caller,
-    query: v1::TrafficQuery,
-) -> Result<Json<Graph>, HttpError> {
-    let page = budget::read(|| api.registry.query_traffic(caller, query.clone())).await?;
-    let mut graph = Graph::from(page.send());
+async fn graph(Call(api, caller): Call<Api>, query: v1::TrafficQuery) -> Reply<Graph> {
+    let page = fetch(|| api.registry.query_traffic(&caller, query.clone())).await?;
+    let mut graph = Graph::from(page);
     let partial = &mut graph.page.partial;
     let remote = api
         .registry
-        .remote_calls(caller, &graph.edges, query.window_ms, partial);
+        .remote_calls(&caller, &graph.edges, query.window_ms, partial);
     graph.remote = Box::pin(remote).await;
     Ok(Json(graph))
 }
 
 /// Reads the rate, errors and latency of the services of a namespace, sorted by name.
 #[utoipa::path(get, path = "/v1/traffic", params(Parameters), responses((status = 200, body = Traffic)))]
-async fn list_traffic(
-    State(api): State<Api>,
-    Known(caller): Known,
-    Asked(parameters): Asked<Parameters>,
-) -> Result<Json<Traffic>, HttpError> {
-    page(&api, &caller, parameters.query(String::new())?).await
+async fn list_traffic(call: Call<Api>, Asked(parameters): Asked<Parameters>) -> Reply<Traffic> {
+    page(call, parameters.query(String::new())?).await
 }
 
 /// Reads the rate, errors and latency of one service.
 #[utoipa::path(get, path = "/v1/traffic/{service}", params(Parameters), responses((status = 200, body = Traffic)))]
 async fn get_traffic(
-    State(api): State<Api>,
-    Known(caller): Known,
+    call: Call<Api>,
     Names(service): Names<String>,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Json<Traffic>, HttpError> {
-    page(&api, &caller, parameters.query(service)?).await
+) -> Reply<Traffic> {
+    page(call, parameters.query(service)?).await
 }
 
 /// Reads the callers of the services of a namespace.
 #[utoipa::path(get, path = "/v1/graph", params(Parameters), responses((status = 200, body = Graph)))]
-async fn get_graph(
-    State(api): State<Api>,
-    Known(caller): Known,
-    Asked(parameters): Asked<Parameters>,
-) -> Result<Json<Graph>, HttpError> {
-    graph(&api, &caller, parameters.graph_query(String::new())?).await
+async fn get_graph(call: Call<Api>, Asked(parameters): Asked<Parameters>) -> Reply<Graph> {
+    graph(call, parameters.graph_query(String::new())?).await
 }
 
 /// Reads one service's callers, and the services that it calls.
 #[utoipa::path(get, path = "/v1/graph/{service}", params(Parameters), responses((status = 200, body = Graph)))]
 async fn get_neighbours(
-    State(api): State<Api>,
-    Known(caller): Known,
+    call: Call<Api>,
     Names(service): Names<String>,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Json<Graph>, HttpError> {
-    graph(&api, &caller, parameters.graph_query(service)?).await
+) -> Reply<Graph> {
+    graph(call, parameters.graph_query(service)?).await
 }

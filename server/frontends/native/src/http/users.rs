@@ -1,28 +1,27 @@
 //! Users, their passwords and their roles, for root. A name is a parameter, since a browser cannot put `..` in a path.
 
 use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use quorate_auth::AuthError;
 use quorate_proto::authpb::UserAddOptions;
 use quorate_proto::etcdserverpb as pb;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, NoQuery};
+use quorate_server_api::http::extract::{Asked, Given, NoQuery};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::service_error::{EtcdError, Kind, ServiceError};
 use quorate_server_service::Service;
 use quorate_server_service::browse::users::{NameSearch, User, UserPage};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use super::call::{Call, RawReply, Reply};
 use super::key_query::respond;
 use super::{fields, page};
 
-pub(super) type Changed = Result<Json<AccessChanged>, HttpError>;
+pub(super) type Changed = Reply<AccessChanged>;
 
 pub(super) fn routes() -> Routes<Service> {
     vec![
@@ -61,11 +60,10 @@ pub(super) fn precise(status: ServiceError) -> HttpError {
         ),
         AuthError::UserNotFound => HttpError::new(ErrorCode::NotFound, "the user does not exist"),
         AuthError::RoleNotFound => HttpError::new(ErrorCode::NotFound, "the role does not exist"),
-        known => Error::new(
+        known => HttpError::new(
             known.error_code(),
             known.message().trim_start_matches("etcdserver: "),
-        )
-        .into(),
+        ),
     }
 }
 
@@ -89,11 +87,7 @@ struct UserSearch {
 ///
 /// Needs the role `root`.
 #[utoipa::path(get, path = "/v1/users", params(UserSearch), responses((status = 200, body = UserPage)))]
-async fn list_users(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<UserSearch>,
-) -> Result<Response, HttpError> {
+async fn list_users(Call(service, caller): Call, Asked(query): Asked<UserSearch>) -> RawReply {
     let search = NameSearch {
         search: query.search,
         after: query.after,
@@ -117,8 +111,7 @@ struct UserAddition {
 /// Needs the role `root`.
 #[utoipa::path(post, path = "/v1/users", request_body = UserAddition, responses((status = 200, body = AccessChanged)))]
 async fn add_user(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(NoQuery {}): Asked<NoQuery>,
     Given(body): Given<Value>,
 ) -> Changed {
@@ -150,27 +143,16 @@ struct OneUser {
 ///
 /// Needs the role `root`.
 #[utoipa::path(get, path = "/v1/user", params(OneUser), responses((status = 200, body = User)))]
-async fn get_user(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<OneUser>,
-) -> Result<Json<User>, HttpError> {
-    service
-        .get_user(&caller, &query.name)
-        .await
-        .map(Json)
-        .map_err(precise)
+async fn get_user(Call(service, caller): Call, Asked(query): Asked<OneUser>) -> Reply<User> {
+    let user = service.get_user(&caller, &query.name).await;
+    user.map(Json).map_err(precise)
 }
 
 /// Deletes a user, which ends its logins and streams.
 ///
 /// Needs the role `root`.
 #[utoipa::path(delete, path = "/v1/user", params(OneUser), responses((status = 200, body = AccessChanged)))]
-async fn delete_user(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<OneUser>,
-) -> Changed {
+async fn delete_user(Call(service, caller): Call, Asked(query): Asked<OneUser>) -> Changed {
     let request = pb::AuthUserDeleteRequest { name: query.name };
     changed(&service, service.user_delete(&caller, request)).await
 }
@@ -189,8 +171,7 @@ struct UserPassword {
 /// Needs the role `root`.
 #[utoipa::path(put, path = "/v1/user/password", params(OneUser), request_body = UserPassword, responses((status = 200, body = AccessChanged)))]
 async fn set_password(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(query): Asked<OneUser>,
     Given(body): Given<Value>,
 ) -> Changed {
@@ -219,11 +200,7 @@ struct UserRole {
 ///
 /// Needs the role `root`.
 #[utoipa::path(put, path = "/v1/user/role", params(UserRole), responses((status = 200, body = AccessChanged)))]
-async fn grant_role(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<UserRole>,
-) -> Changed {
+async fn grant_role(Call(service, caller): Call, Asked(query): Asked<UserRole>) -> Changed {
     let UserRole { name: user, role } = query;
     let request = pb::AuthUserGrantRoleRequest { user, role };
     changed(&service, service.user_grant_role(&caller, request)).await
@@ -233,11 +210,7 @@ async fn grant_role(
 ///
 /// Needs the role `root`.
 #[utoipa::path(delete, path = "/v1/user/role", params(UserRole), responses((status = 200, body = AccessChanged)))]
-async fn revoke_role(
-    State(service): State<Service>,
-    Known(caller): Known,
-    Asked(query): Asked<UserRole>,
-) -> Changed {
+async fn revoke_role(Call(service, caller): Call, Asked(query): Asked<UserRole>) -> Changed {
     let UserRole { name, role } = query;
     let request = pb::AuthUserRevokeRoleRequest { name, role };
     changed(&service, service.user_revoke_role(&caller, request)).await

@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::extract::State;
 use quorate_documents::json::{Change, Document};
 use quorate_documents::{MAX_REQUEST_BYTES, format_named};
 use quorate_proto::v1::{self, ConfigAction};
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, InNamespace, Known, Names, Text};
+use quorate_server_api::http::extract::{Asked, Given, InNamespace, Names, Text};
 use quorate_server_service::{Caller, Service};
 use quorate_types::{DEFAULT_NAMESPACE, input};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use crate::http::call::{Call, Reply, signature};
 use crate::http::fields;
 use crate::http::services::key;
-
-type Response<T> = Result<Json<T>, HttpError>;
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
@@ -132,12 +130,11 @@ pub(super) struct Changes {
 /// right `write_config`.
 #[utoipa::path(put, path = "/v1/configs/{document}", params(Options), request_body = Publication, responses((status = 200, body = Change)))]
 pub(super) async fn publish_config(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(options): Asked<Options>,
     body: Text<MAX_REQUEST_BYTES>,
-) -> Response<Change> {
+) -> Reply<Change> {
     let changes = publish(&service, &caller, options, [(name, read(&body)?)].into()).await?;
     Ok(Json(changes.into_iter().next().unwrap_or_default().into()))
 }
@@ -145,18 +142,12 @@ pub(super) async fn publish_config(
 /// Publishes versions of several documents: all of them, or none.
 #[utoipa::path(post, path = "/v1/configs", params(Options), request_body = Publications, responses((status = 200, body = Changes)))]
 pub(super) async fn publish_configs(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(options): Asked<Options>,
     body: Text<MAX_REQUEST_BYTES>,
-) -> Response<Changes> {
-    let changes = publish(
-        &service,
-        &caller,
-        options,
-        read::<Publications>(&body)?.documents,
-    )
-    .await?;
+) -> Reply<Changes> {
+    let Publications { documents } = read(&body)?;
+    let changes = publish(&service, &caller, options, documents).await?;
     Ok(Json(Changes {
         changes: changes.into_iter().map(Into::into).collect(),
     }))
@@ -173,29 +164,17 @@ fn read<T: DeserializeOwned>(Text(text): &Text<MAX_REQUEST_BYTES>) -> Result<T, 
 async fn publish(
     service: &Service,
     caller: &Caller,
-    Options {
-        namespace,
-        draft,
-        dry_run,
-        force,
-        by,
-        why,
-    }: Options,
+    options: Options,
     publications: BTreeMap<String, Publication>,
 ) -> Result<Vec<v1::ConfigChange>, HttpError> {
-    let signature = Some(v1::Signature {
-        by,
-        why,
-        ..Default::default()
-    });
     let mut request = v1::PublishConfigRequest {
-        draft,
-        dry_run,
-        force,
-        signature,
+        draft: options.draft,
+        dry_run: options.dry_run,
+        force: options.force,
+        signature: signature(options.by, options.why),
         ..Default::default()
     };
-    let own = Some(&*namespace)
+    let own = Some(&*options.namespace)
         .filter(|name| !name.is_empty())
         .unwrap_or(DEFAULT_NAMESPACE);
     for (name, given) in publications {
@@ -226,9 +205,8 @@ async fn publish(
             merged_version: given.merged_version,
         });
     }
-    Ok(Box::pin(service.publish_config(caller, request))
-        .await?
-        .changes)
+    let published = Box::pin(service.publish_config(caller, request)).await?;
+    Ok(published.changes)
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -282,20 +260,11 @@ pub(super) struct Details {
     responses((status = 200, body = Document)),
 )]
 pub(super) async fn change_config(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names((name, action)): Names<(String, Action)>,
     Asked(place): Asked<InNamespace>,
-    Given(Details {
-        version,
-        if_current,
-        plan,
-        force,
-        fail_if_in_use,
-        by,
-        why,
-    }): Given<Details>,
-) -> Response<Document> {
+    Given(details): Given<Details>,
+) -> Reply<Document> {
     let action = match action {
         Action::Approve => ConfigAction::Approve,
         Action::Discard => ConfigAction::Discard,
@@ -314,19 +283,15 @@ pub(super) async fn change_config(
     let request = v1::ChangeConfigRequest {
         document: Some(key(&place.namespace, &name)),
         action: action.into(),
-        version,
-        if_current,
-        plan: plan.map(Plan::read).transpose()?,
-        force,
-        signature: Some(v1::Signature {
-            by,
-            why,
-            ..Default::default()
-        }),
+        version: details.version,
+        if_current: details.if_current,
+        plan: details.plan.map(Plan::read).transpose()?,
+        force: details.force,
+        signature: signature(details.by, details.why),
     };
     let document = match action {
         ConfigAction::Delete | ConfigAction::Purge => {
-            Box::pin(service.delete_config(&caller, request, fail_if_in_use)).await?
+            Box::pin(service.delete_config(&caller, request, details.fail_if_in_use)).await?
         }
         _ => Box::pin(service.change_config(&caller, request)).await?,
     };

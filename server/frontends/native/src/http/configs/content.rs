@@ -4,19 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use prost::Message as _;
 use quorate_documents::{format_name, selection};
 use quorate_proto::v1::{self, ConfigForm};
-use quorate_server_api::budget;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names};
-use quorate_server_service::Service;
+use quorate_server_api::http::extract::{Asked, Names};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use crate::http::fields;
+use crate::http::call::{Call, Reply, fetch};
 use crate::http::services::key;
+use crate::http::{fields, index};
 
 const DEFAULT_WAIT: Duration = Duration::from_secs(30);
 
@@ -83,45 +81,32 @@ pub(super) struct Content {
 /// With `index`, this is a long poll. It needs no quorum. A document with secrets needs the right `secrets`.
 #[utoipa::path(get, path = "/v1/configs/{document}/content", params(Reading), responses((status = 200, body = Content)))]
 pub(super) async fn read_config(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
-    Asked(reading): Asked<Reading>,
-) -> Result<Json<Content>, HttpError> {
-    let Reading {
-        namespace,
-        values,
-        profiles,
-        index,
-        wait,
-        rejected,
-        listener,
-        zone,
-        labels,
-    } = reading;
-    if index.is_none() && (wait.is_some() || rejected.is_some()) {
+    Asked(query): Asked<Reading>,
+) -> Reply<Content> {
+    let (listener, rejected) = (query.listener, query.rejected);
+    if query.index.is_none() && (query.wait.is_some() || rejected.is_some()) {
         return Err(HttpError::invalid(
             "'wait' and 'rejected' need an 'index': pass the index from the previous response, or 0",
         ));
     }
-    if listener.is_empty() && (rejected.is_some() || !zone.is_empty() || !labels.is_empty()) {
+    if listener.is_empty()
+        && (rejected.is_some() || !query.zone.is_empty() || !query.labels.is_empty())
+    {
         return Err(HttpError::invalid(
             "'rejected', 'zone' and 'labels' need a 'listener', such as the name of this host",
         ));
     }
-    let index = index
-        .filter(|text| !text.is_empty())
-        .map_or(Ok(0), |text| {
-            u64::from_str_radix(&text, 16).map_err(|_| {
-                HttpError::invalid(format!(
-                    "invalid index {text:?}: pass the index from the previous response, or 0"
-                ))
-            })
-        })?;
-    let labels = selection::labels(&labels).map_err(HttpError::invalid)?;
+    let index = match query.index.as_deref().unwrap_or_default() {
+        "" => 0,
+        text => u64::from_str_radix(text, 16).map_err(|_| index::not_ours(text))?,
+    };
+    let wait = query.wait.unwrap_or(DEFAULT_WAIT);
+    let labels = selection::labels(&query.labels).map_err(HttpError::invalid)?;
     let request = v1::ReadConfigRequest {
-        document: Some(key(&namespace, &name)),
-        form: if values {
+        document: Some(key(&query.namespace, &name)),
+        form: if query.values {
             ConfigForm::Values
         } else {
             ConfigForm::Content
@@ -130,7 +115,7 @@ pub(super) async fn read_config(
         listener: (!listener.is_empty()).then(|| v1::ConfigListener {
             id: listener.clone(),
             host: listener,
-            zone,
+            zone: query.zone,
             labels,
             ..Default::default()
         }),
@@ -139,17 +124,11 @@ pub(super) async fn read_config(
             rejection: rejected,
             age_ms: 0,
         }),
-        wait_ms: wait
-            .unwrap_or(DEFAULT_WAIT)
-            .as_millis()
-            .try_into()
-            .unwrap_or(u32::MAX),
-        profiles: vec![profiles],
+        wait_ms: wait.as_millis().try_into().unwrap_or(u32::MAX),
+        profiles: vec![query.profiles],
         ..Default::default()
     };
-    let event = budget::read(|| Box::pin(service.read_config(&caller, request.clone())))
-        .await?
-        .send();
+    let event = fetch(|| Box::pin(service.read_config(&caller, request.clone()))).await?;
     let mut response = Content {
         index: format!("{index:x}"),
         stale: event.is_stale,
@@ -160,16 +139,10 @@ pub(super) async fn read_config(
         (response.version, response.format) =
             (Some(update.version), Some(format_name(update.format())));
         response.warning = update.warning;
-        if values {
-            let entries = v1::ConfigValues::decode(update.data)
-                .unwrap_or_default()
-                .entries;
-            response.values = Some(
-                entries
-                    .into_iter()
-                    .map(|one| (one.key, one.value))
-                    .collect(),
-            );
+        if query.values {
+            let values = v1::ConfigValues::decode(update.data).unwrap_or_default();
+            let entries = values.entries.into_iter().map(|one| (one.key, one.value));
+            response.values = Some(entries.collect());
         } else {
             response.content = Some(String::from_utf8_lossy(&update.data).into_owned());
         }

@@ -1,21 +1,16 @@
 //! Documents, their versions and their listeners.
 
 use axum::Json;
-use axum::extract::State;
 use quorate_documents::json::{Document, Source, Status, Version};
 use quorate_proto::v1;
-use quorate_server_api::budget;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names};
-use quorate_server_service::Service;
+use quorate_server_api::http::extract::{Asked, InNamespace, Names};
 use quorate_traffic::name_matches;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use crate::http::call::{Call, Reply, fetch};
 use crate::http::services::{SEPARATOR, after, key};
 use crate::http::{fields, page};
-
-type Response<T> = Result<Json<T>, HttpError>;
 
 #[derive(Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
@@ -52,10 +47,9 @@ pub(super) struct Documents {
 /// Lists the configuration documents.
 #[utoipa::path(get, path = "/v1/configs", params(Listing), responses((status = 200, body = Documents)))]
 pub(super) async fn list_configs(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(listing): Asked<Listing>,
-) -> Response<Documents> {
+) -> Reply<Documents> {
     page::check_search(&listing.search)?;
     let cursor = listing.after.map(|text| after(&listing.namespace, &text));
     let cursor = cursor.map(|key| (key.namespace, key.name));
@@ -63,9 +57,7 @@ pub(super) async fn list_configs(
         namespace: listing.namespace,
         compare_rules: false,
     };
-    let listed = budget::read(|| service.list_configs(&caller, request.clone()))
-        .await?
-        .send();
+    let listed = fetch(|| service.list_configs(&caller, request.clone())).await?;
     let named = listed.documents.into_iter().map(|document| {
         let v1::ServiceKey { namespace, name } = document.key.clone().unwrap_or_default();
         ((namespace, name), document)
@@ -105,21 +97,16 @@ pub(super) struct Which {
 /// It has neither inherited values nor the values of secrets.
 #[utoipa::path(get, path = "/v1/configs/{document}", params(Which), responses((status = 200, body = Source)))]
 pub(super) async fn get_config(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(which): Asked<Which>,
-) -> Response<Source> {
+) -> Reply<Source> {
     let request = v1::GetConfigRequest {
         document: Some(key(&which.namespace, &name)),
         version: which.version.into(),
     };
-    Ok(Json(
-        budget::read(|| service.get_config(&caller, request.clone()))
-            .await?
-            .send()
-            .into(),
-    ))
+    let found = fetch(|| service.get_config(&caller, request.clone())).await?;
+    Ok(Json(found.into()))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -132,25 +119,18 @@ pub(super) struct Versions {
 /// Lists the versions of a document that are kept.
 #[utoipa::path(get, path = "/v1/configs/{document}/versions", params(InNamespace), responses((status = 200, body = Versions)))]
 pub(super) async fn list_config_versions(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(place): Asked<InNamespace>,
-) -> Response<Versions> {
+) -> Reply<Versions> {
     let request = v1::ListConfigVersionsRequest {
         document: Some(key(&place.namespace, &name)),
     };
-    let listed = budget::read(|| service.list_config_versions(&caller, request.clone()))
-        .await?
-        .send();
+    let listed = fetch(|| service.list_config_versions(&caller, request.clone())).await?;
     let document = listed.document.unwrap_or_default();
-    Ok(Json(Versions {
-        versions: listed
-            .versions
-            .iter()
-            .map(|version| Version::of(&document, version))
-            .collect(),
-    }))
+    let describe = |version: &v1::ConfigVersion| Version::of(&document, version);
+    let versions = listed.versions.iter().map(describe).collect();
+    Ok(Json(Versions { versions }))
 }
 
 #[derive(Default, Deserialize, IntoParams)]
@@ -181,20 +161,17 @@ pub(super) struct Diff {
 /// Compares two versions of a document.
 #[utoipa::path(get, path = "/v1/configs/{document}/diff", params(Between), responses((status = 200, body = Diff)))]
 pub(super) async fn diff_config(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(between): Asked<Between>,
-) -> Response<Diff> {
+) -> Reply<Diff> {
     let request = v1::DiffConfigRequest {
         document: Some(key(&between.namespace, &name)),
         from: between.from.into(),
         to: between.to.into(),
     };
     let v1::DiffConfigResponse { from, to, diff } =
-        budget::read(|| service.diff_config(&caller, request.clone()))
-            .await?
-            .send();
+        fetch(|| service.diff_config(&caller, request.clone())).await?;
     Ok(Json(Diff { from, to, diff }))
 }
 
@@ -214,19 +191,14 @@ pub(super) struct Listed {
 /// Shows which listeners have which version, and the evidence of a release.
 #[utoipa::path(get, path = "/v1/configs/{document}/status", params(Listed), responses((status = 200, body = Status)))]
 pub(super) async fn get_config_status(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(listed): Asked<Listed>,
-) -> Response<Status> {
+) -> Reply<Status> {
     let request = v1::ConfigStatusRequest {
         document: Some(key(&listed.namespace, &name)),
         limit: listed.limit,
     };
-    Ok(Json(
-        budget::read(|| Box::pin(service.config_status(&caller, request.clone())))
-            .await?
-            .send()
-            .into(),
-    ))
+    let status = fetch(|| Box::pin(service.config_status(&caller, request.clone()))).await?;
+    Ok(Json(status.into()))
 }

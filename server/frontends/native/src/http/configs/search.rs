@@ -1,16 +1,13 @@
 //! The search inside documents. Its path is not below `/v1/configs`, where `search` is a valid name of a document.
 
 use axum::Json;
-use axum::extract::State;
 use quorate_documents::search::Matches;
 use quorate_proto::v1;
-use quorate_server_api::budget;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
-use quorate_server_service::Service;
+use quorate_server_api::http::extract::Asked;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+use crate::http::call::{Call, Reply, fetch};
 use crate::http::fields;
 use crate::http::services::{SEPARATOR, after};
 
@@ -42,10 +39,9 @@ pub(super) struct Search {
 /// The result is complete only when a page has no `next`.
 #[utoipa::path(get, path = "/v1/search/configs", params(Search), responses((status = 200, body = Matches)))]
 pub(super) async fn search_configs(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(search): Asked<Search>,
-) -> Result<Json<Matches>, HttpError> {
+) -> Reply<Matches> {
     let request = v1::SearchConfigsRequest {
         after: search.after.map(|text| after(&search.namespace, &text)),
         namespace: search.namespace,
@@ -53,8 +49,8 @@ pub(super) async fn search_configs(
         match_case: search.match_case,
         limit: search.limit,
     };
-    let page = budget::read(|| service.search_configs(&caller, request.clone())).await?;
-    Ok(Json(Matches::new(page.send(), |next| {
+    let page = fetch(|| service.search_configs(&caller, request.clone())).await?;
+    Ok(Json(Matches::new(page, |next| {
         format!("{}{SEPARATOR}{}", next.namespace, next.name)
     })))
 }

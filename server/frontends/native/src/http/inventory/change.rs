@@ -2,11 +2,11 @@
 
 use axum::Json;
 use quorate_proto::v1;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_service::{Caller, RegistryChange, Service};
+use quorate_server_service::RegistryChange;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+use crate::http::call::{Call, Reply, signature};
 use crate::http::fields;
 
 /// The most services that a dry run lists.
@@ -77,21 +77,16 @@ struct EffectCounts {
 }
 
 pub(super) async fn apply(
-    service: &Service,
-    caller: &Caller,
+    Call(service, caller): Call,
     change: RegistryChange,
     ChangeOptions { dry_run, by, why }: ChangeOptions,
-) -> Result<Json<ChangeResult>, HttpError> {
-    let signature = Some(v1::Signature {
-        by,
-        why,
-        ..Default::default()
-    });
+) -> Reply<ChangeResult> {
+    let signature = signature(by, why);
     let effect = if dry_run {
         let preview = service.preview_registry_change(caller, &change, signature);
         Some(ChangeEffect::of(Box::pin(preview).await?))
     } else {
-        Box::pin(service.change_registry(caller, &change, signature)).await?;
+        Box::pin(service.change_registry(&caller, &change, signature)).await?;
         None
     };
     Ok(Json(ChangeResult {

@@ -2,12 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use axum::extract::State;
-use axum::response::Response;
 use quorate_alert::Problem;
 use quorate_proto::v1;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known, Names};
+use quorate_server_api::http::extract::{Asked, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::{
     InstanceDetails, InstanceListing, InstanceQuery, InstanceState, Service, ServiceCounts,
@@ -24,6 +21,7 @@ use utoipa_axum::routes;
 use super::given;
 use super::overrides::Override;
 use super::persistent::Probe;
+use crate::http::call::{Call, RawReply};
 use crate::http::json::Instance;
 use crate::http::{fields, page};
 
@@ -170,11 +168,10 @@ struct ProbeFailure {
 #[utoipa::path(get, path = "/v1/inventory/services/{service}/instances", params(Parameters),
     responses((status = 200, body = InventoryInstances)))]
 async fn list_instance_states(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let key = ServiceKey::new(&parameters.namespace, &name)?;
     page::check_search(&parameters.search)?;
     page::read(|| async {

@@ -1,13 +1,10 @@
 //! Overrides: the list of those in force, and setting and clearing one.
 
-use axum::Json;
-use axum::extract::State;
-use axum::response::Response;
 use quorate_proto::v1;
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::r#override::Effect;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known};
+use quorate_server_api::http::extract::{Asked, Given};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::{RegistryChange, Service};
 use quorate_types::DEFAULT_NAMESPACE;
@@ -17,6 +14,7 @@ use utoipa_axum::routes;
 
 use super::change::{ChangeOptions, ChangeResult, apply};
 use super::given;
+use crate::http::call::{Call, RawReply, Reply};
 use crate::http::{fields, page};
 
 pub(super) fn routes() -> Routes<Service> {
@@ -121,10 +119,9 @@ struct OverrideRequest {
 /// Lists those that can apply to a service that the caller may discover. Needs no quorum.
 #[utoipa::path(get, path = "/v1/overrides", params(Parameters), responses((status = 200, body = Overrides)))]
 async fn list_overrides(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     page::read(|| async {
         let (mut all, filtered) =
             service.overrides_in(&caller, &parameters.namespace, &parameters.service)?;
@@ -152,18 +149,17 @@ async fn list_overrides(
 #[utoipa::path(post, path = "/v1/overrides", params(ChangeOptions), request_body = OverrideRequest,
     responses((status = 200, body = ChangeResult)))]
 async fn set_override(
-    State(service): State<Service>,
-    Known(caller): Known,
+    call: Call,
     Asked(options): Asked<ChangeOptions>,
     Given(request): Given<OverrideRequest>,
-) -> Result<Json<ChangeResult>, HttpError> {
+) -> Reply<ChangeResult> {
     if request.value.is_some() == matches!(request.effect, OverrideEffect::OutOfService) {
         return Err(HttpError::invalid(
             "the effects weight and eviction_budget need a 'value', and out_of_service takes none",
         ));
     }
     let change = RegistryChange::Decision(What::SetOverride(request.into_wire()?));
-    apply(&service, &caller, change, options).await
+    apply(call, change, options).await
 }
 
 /// Clears an override.
@@ -173,13 +169,12 @@ async fn set_override(
 #[utoipa::path(post, path = "/v1/overrides/clear", params(ChangeOptions), request_body = OverrideRequest,
     responses((status = 200, body = ChangeResult)))]
 async fn clear_override(
-    State(service): State<Service>,
-    Known(caller): Known,
+    call: Call,
     Asked(options): Asked<ChangeOptions>,
     Given(request): Given<OverrideRequest>,
-) -> Result<Json<ChangeResult>, HttpError> {
+) -> Reply<ChangeResult> {
     let change = RegistryChange::ClearOverride(request.into_wire()?);
-    apply(&service, &caller, change, options).await
+    apply(call, change, options).await
 }
 
 impl OverrideRequest {

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use axum::Json;
-use axum::extract::State;
 use quorate_proto::v1;
 use quorate_proto::v1::decision::What;
 use quorate_proto::v1::probe::Kind;
 use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Given, Known, Names};
+use quorate_server_api::http::extract::{Asked, Given, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::probe::syntax;
 use quorate_server_service::{RegistryChange, Service};
@@ -18,6 +16,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use super::change::{ChangeOptions, ChangeResult, apply};
+use crate::http::call::{Call, Reply};
 use crate::http::registration::Registration;
 use crate::http::{fields, registration};
 
@@ -108,19 +107,18 @@ pub(super) struct Probe {
 #[utoipa::path(put, path = "/v1/services/{service}/persistent/{instance}", params(Parameters),
     request_body = PersistentInstance, responses((status = 200, body = ChangeResult)))]
 async fn put_persistent_instance(
-    State(service): State<Service>,
-    Known(caller): Known,
+    call: Call,
     Names((name, id)): Names<(String, String)>,
     Asked(parameters): Asked<Parameters>,
     Given(body): Given<PersistentInstance>,
-) -> Result<Json<ChangeResult>, HttpError> {
+) -> Reply<ChangeResult> {
     let (key, options) = parameters.split(&name)?;
     let what = What::PutInstance(v1::PersistentInstance {
         service: Some(key),
         instance: Some(registration::instance(id, &body.instance)?),
         probe: body.probe.map(ProbeRequest::into_wire).transpose()?,
     });
-    apply(&service, &caller, RegistryChange::Decision(what), options).await
+    apply(call, RegistryChange::Decision(what), options).await
 }
 
 /// Removes a persistent instance.
@@ -129,18 +127,17 @@ async fn put_persistent_instance(
 #[utoipa::path(delete, path = "/v1/services/{service}/persistent/{instance}", params(Parameters),
     responses((status = 200, body = ChangeResult)))]
 async fn delete_persistent_instance(
-    State(service): State<Service>,
-    Known(caller): Known,
+    call: Call,
     Names((name, id)): Names<(String, String)>,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Json<ChangeResult>, HttpError> {
+) -> Reply<ChangeResult> {
     let (key, options) = parameters.split(&name)?;
     let what = What::DeleteInstance(v1::DeregisterRequest {
         service: Some(key),
         id,
         signature: None,
     });
-    apply(&service, &caller, RegistryChange::Decision(what), options).await
+    apply(call, RegistryChange::Decision(what), options).await
 }
 
 impl Parameters {

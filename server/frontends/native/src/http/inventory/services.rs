@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
-use axum::response::Response;
 use quorate_alert::Problem;
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, Known};
+use quorate_server_api::http::extract::Asked;
 use quorate_server_api::http::routing::Routes;
 use quorate_server_service::{
     ListedService, Service, ServiceCounts, ServiceFilter, ServiceHealth, ServiceTotals,
@@ -16,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
+use crate::http::call::{Call, RawReply};
 use crate::http::services::{SEPARATOR, after};
 use crate::http::{fields, page};
 
@@ -96,10 +94,9 @@ struct InventoryService {
 #[utoipa::path(get, path = "/v1/inventory/services", params(Parameters),
     responses((status = 200, body = InventoryServices)))]
 async fn list_service_health(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Asked(parameters): Asked<Parameters>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     use ServiceHealth::{Degraded, Down, Empty, Healthy, Remote};
     page::check_search(&parameters.search)?;
     let filter = ServiceFilter {

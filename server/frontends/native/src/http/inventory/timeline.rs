@@ -1,10 +1,7 @@
 //! A service's timeline: why its instances came and went, and how its documents changed.
 
-use axum::extract::State;
-use axum::response::Response;
 use quorate_proto::{convert, v1};
-use quorate_server_api::http::error::HttpError;
-use quorate_server_api::http::extract::{Asked, InNamespace, Known, Names};
+use quorate_server_api::http::extract::{Asked, InNamespace, Names};
 use quorate_server_api::http::routing::Routes;
 use quorate_server_base::instance_event;
 use quorate_server_service::{DocumentEvent, Service};
@@ -13,6 +10,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
+use crate::http::call::{Call, RawReply};
 use crate::http::page;
 
 pub(super) fn routes() -> Routes<Service> {
@@ -54,11 +52,10 @@ struct TimelineEvent {
 #[utoipa::path(get, path = "/v1/inventory/services/{service}/timeline", params(InNamespace),
     responses((status = 200, body = Timeline)))]
 async fn get_service_timeline(
-    State(service): State<Service>,
-    Known(caller): Known,
+    Call(service, caller): Call,
     Names(name): Names<String>,
     Asked(place): Asked<InNamespace>,
-) -> Result<Response, HttpError> {
+) -> RawReply {
     let key = ServiceKey::new(&place.namespace, &name)?;
     page::read(|| async {
         let events = service.service_events(&caller, &key).await?;
