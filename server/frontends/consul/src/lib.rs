@@ -47,7 +47,7 @@ pub struct Consul {
     arguments: ConsulArguments,
     /// An edge node's record of its host. It outlasts a change of cluster, after which the front end starts again.
     ledger: SharedLedger,
-    started: Option<ConsulService>,
+    started: Option<Arc<ConsulService>>,
 }
 
 impl FrontEnd for Consul {
@@ -56,7 +56,7 @@ impl FrontEnd for Consul {
     }
 
     fn local_requests(&self) -> quorate_server_api::IsLocal {
-        match self.started.as_ref().and_then(ConsulService::keeper) {
+        match self.started.as_deref().and_then(ConsulService::keeper) {
             Some(_) => {
                 |method, path| is_query(path) || api::at_edge::Route::of(method, path).is_some()
             }

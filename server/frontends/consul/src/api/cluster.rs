@@ -41,7 +41,7 @@ fn port_of(server: &str) -> u16 {
 pub(super) async fn agent(State(api): State<Api>, _: Query) -> Json<Value> {
     let (server, node) = api
         .consul
-        .servers()
+        .servers_with_nodes()
         .into_iter()
         .find(|(one, _)| one.is_self)
         .unzip();
@@ -80,12 +80,16 @@ pub(super) async fn members(
     let is_wan = query.flag("wan")?.unwrap_or_default();
     let sender = query.sender(&api)?;
     let edges = api.consul.edge_nodes(&sender).await;
-    let servers = api.consul.servers().into_iter().map(|(one, mut node)| {
-        if is_wan {
-            node.name = format!("{}.{}", node.name, api.datacenter);
-        }
-        member(&api, &node, Some(port_of(&one.address)), one.is_alive)
-    });
+    let servers = api
+        .consul
+        .servers_with_nodes()
+        .into_iter()
+        .map(|(one, mut node)| {
+            if is_wan {
+                node.name = format!("{}.{}", node.name, api.datacenter);
+            }
+            member(&api, &node, Some(port_of(&one.address)), one.is_alive)
+        });
     let edge = edges.into_iter().filter(|_| !is_wan);
     let edge = edge.map(|edge| member(&api, &Node::new(&edge.name, &edge.address), None, true));
     Ok(Json(query.filtered_by(servers.chain(edge), Value::clone)?))
@@ -94,7 +98,7 @@ pub(super) async fn members(
 pub(super) async fn peers(State(api): State<Api>, _: Query) -> Json<Vec<String>> {
     let voters = api
         .consul
-        .servers()
+        .servers_with_nodes()
         .into_iter()
         .filter(|(one, _)| one.is_voter);
     Json(voters.map(|(one, _)| one.address).collect())

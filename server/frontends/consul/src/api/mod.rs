@@ -45,13 +45,13 @@ const WRONG_METHOD: &str =
 /// The state that all handlers share.
 #[derive(Clone)]
 struct Api {
-    consul: ConsulService,
+    consul: Arc<ConsulService>,
     datacenter: Arc<str>,
     node_name: Arc<str>,
 }
 
 /// Also sets the host's `consul_names`.
-pub(crate) fn routes(consul: ConsulService, datacenter: &str, host: &Host<'_>) -> Routes {
+pub(crate) fn routes(consul: Arc<ConsulService>, datacenter: &str, host: &Host<'_>) -> Routes {
     let api = Api {
         consul,
         datacenter: datacenter.into(),

@@ -60,15 +60,15 @@ impl ConsulService {
         Box::pin(self.place(&user, sender, &mut new)).await;
         new.fit_tags();
         let id = new.client_name();
-        let _turn = self.state.id_turns.first(&id).await;
+        let _turn = self.id_turns.first(&id).await;
         let (user, first, new) = (&user, &first, &new);
         until_current(move || async move {
-            let old = self.state.predecessor(user, new).await?;
+            let old = self.predecessor(user, new).await?;
             let name = match &old {
                 Some(old) => old.name(),
                 None => {
-                    let is_taken = !user.has_leader() && self.state.is_taken(new).await;
-                    self.state.directory().free_name(new, is_taken)
+                    let is_taken = !user.has_leader() && self.is_taken(new).await;
+                    self.directory().free_name(new, is_taken)
                 }
             };
             let edit = Edit::Register {
@@ -81,19 +81,19 @@ impl ConsulService {
                 chosen: Some(old),
                 ..Change::new(name, user, edit)
             };
-            Box::pin(self.state.change(change)).await
+            Box::pin(self.change(change)).await
         })
         .await
     }
 
     /// Records a new registration's node, and how it stands to the others there.
     async fn place(&self, user: &Permitted, sender: &Sender<'_>, new: &mut Registration) {
-        new.record.node = self.state.node_of(sender, new).map(Box::new);
+        new.record.node = self.node_of(sender, new).map(Box::new);
         // The commit sets the value.
         new.record.create_index = Some(0);
         if !new.is_node() {
-            new.record.node_failures = self.state.node_failures(new).await;
-            let directory = self.state.directory();
+            new.record.node_failures = self.node_failures(new).await;
+            let directory = self.directory();
             let mut same_id = directory.by_client_id.of(&new.client_name());
             new.record.shares_id =
                 same_id.any(|one| one.is_version_of(new) && !one.is_open_to(user));
@@ -105,7 +105,7 @@ impl ConsulService {
         let is_foreign = sender.host.is_some()
             && one.record.host.is_some()
             && !sender.sees(&one.record, &one.instance.address);
-        if is_foreign && Box::pin(self.state.may_be_alive(one)).await {
+        if is_foreign && Box::pin(self.may_be_alive(one)).await {
             let why = "this ID belongs to a live instance of another host; send the request from there, or use \
                        /v1/catalog/deregister";
             return Err(Error::new(ErrorCode::NotFound, why));
@@ -118,11 +118,11 @@ impl ConsulService {
         if let Some(keeper) = self.keeper() {
             return keeper.change(user, sender, id, Edit::Deregister, States::default());
         }
-        let _turn = self.state.id_turns.first(id).await;
+        let _turn = self.id_turns.first(id).await;
         until_current(move || async move {
             let one = self.service_of(user, sender, id).await?;
             self.check_removable(sender, &one).await?;
-            self.state.remove(user, one, Edit::Deregister).await
+            self.remove(user, one, Edit::Deregister).await
         })
         .await
     }
@@ -142,7 +142,7 @@ impl ConsulService {
         until_current(move || async move {
             let one = self.service_of(user, sender, id).await?;
             let change = Change::of(one, user, Edit::Maintenance(reason.clone()));
-            Box::pin(self.state.change(change)).await
+            Box::pin(self.change(change)).await
         })
         .await
     }
@@ -175,7 +175,7 @@ impl ConsulService {
                 first: first_states(std::slice::from_ref(new)),
                 ..Change::of(one, user, Edit::AddCheck(Box::new(added)))
             };
-            Box::pin(self.state.change(change)).await
+            Box::pin(self.change(change)).await
         })
         .await
     }
@@ -192,7 +192,7 @@ impl ConsulService {
             let one = self.owner_of_check(user, sender, id)?;
             self.check_removable(sender, &one).await?;
             let change = Change::of(one, user, Edit::RemoveCheck(id.id.clone()));
-            Box::pin(self.state.change(change)).await
+            Box::pin(self.change(change)).await
         })
         .await
     }
@@ -215,7 +215,7 @@ impl ConsulService {
         }
         let one = found?;
         one.ttl_of(&id.id).ok_or_else(not_ttl)?;
-        self.state.beat(&user, one, &id.id, state, None).await
+        self.beat(&user, one, &id.id, state, None).await
     }
 
     /// Fails with `Unavailable` for an ID that only other members may know.
@@ -226,7 +226,7 @@ impl ConsulService {
         id: &Name,
     ) -> Result<Arc<Registration>, Error> {
         let is_current = self.service.catch_up().await;
-        let directory = self.state.directory();
+        let directory = self.directory();
         match find(
             &directory,
             &directory.by_client_id,
@@ -247,7 +247,7 @@ impl ConsulService {
         sender: &Sender<'_>,
         id: &Name,
     ) -> Result<Arc<Registration>, Error> {
-        let directory = self.state.directory();
+        let directory = self.directory();
         find(&directory, &directory.by_check, ("check", id), user, sender)
     }
 }

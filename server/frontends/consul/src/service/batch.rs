@@ -9,7 +9,7 @@ use quorate_server_base::turns::Turns;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
 
-use super::State;
+use super::ConsulService;
 use super::commit::{Change, Plan, no_quorum};
 
 /// The changes in one commit. A holder has as many in the queue, so it delays another by one commit.
@@ -52,12 +52,12 @@ impl Queue {
     }
 }
 
-pub(super) async fn run(state: &State, mut queue: mpsc::UnboundedReceiver<Job>) {
+pub(super) async fn run(consul: &ConsulService, mut queue: mpsc::UnboundedReceiver<Job>) {
     let mut jobs = Vec::new();
     while queue.recv_many(&mut jobs, MAX_BATCH).await > 0 {
         jobs.retain(|job| !job.reply.is_closed());
-        let results = if state.server.has_leader() {
-            commit(state, &jobs).await
+        let results = if consul.server.has_leader() {
+            commit(consul, &jobs).await
         } else {
             Err(no_quorum())
         };
@@ -69,9 +69,9 @@ pub(super) async fn run(state: &State, mut queue: mpsc::UnboundedReceiver<Job>) 
     }
 }
 
-async fn commit(state: &State, jobs: &[Job]) -> Result<Vec<Result<Plan, Error>>, Error> {
+async fn commit(consul: &ConsulService, jobs: &[Job]) -> Result<Vec<Result<Plan, Error>>, Error> {
     let plan = || {
-        let directory = state.directory();
+        let directory = consul.directory();
         // All are planned against the same directory, so no two may concern the same instance, or one host's ID.
         let mut claimed = HashSet::new();
         let planned = jobs.iter().map(
@@ -94,7 +94,7 @@ async fn commit(state: &State, jobs: &[Job]) -> Result<Vec<Result<Plan, Error>>,
         );
         (directory.catalog.clone(), planned.collect())
     };
-    state.server.replace_persistent(plan).await
+    consul.server.replace_persistent(plan).await
 }
 
 /// Makes the request choose its registration again.

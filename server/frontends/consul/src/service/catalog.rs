@@ -9,7 +9,7 @@ use quorate_server_service::{Caller, Permitted};
 use quorate_types::{Error, ErrorCode};
 
 use super::draft::Draft;
-use super::{ConsulService, Name, Registration, ServiceView, State};
+use super::{ConsulService, Name, Registration, ServiceView};
 use crate::node::{Node, ReportedCheck};
 use crate::record::CheckStatus;
 use crate::status::States;
@@ -73,13 +73,13 @@ impl ConsulService {
         keys: ConsulTxn,
         is_stale: bool,
     ) -> Result<(Outcome, ConsulOutcome), ServiceError> {
-        let (state, user) = (&*self.state, self.service.permit(caller)?);
+        let user = self.service.permit(caller)?;
         if !is_read_only(&keys) || operations.iter().any(|one| one.verb != Verb::Get) {
             let keys = self.service.admit_consul_writes(caller, keys).await?;
-            return Ok(Box::pin(write(state, &user, namespace, operations, keys)).await?);
+            return Ok(Box::pin(self.write_catalog(&user, namespace, operations, keys)).await?);
         }
-        let servers = state.server_instances(&state.servers())?;
-        let read = || Draft::new(&state.directory(), &user, namespace, &servers).run(operations);
+        let servers = self.server_instances(&self.servers())?;
+        let read = || Draft::new(&self.directory(), &user, namespace, &servers).run(operations);
         for _ in 0..READ_ATTEMPTS {
             let before = read();
             let keys = Box::pin(self.service.consul_txn(caller, keys.clone(), is_stale)).await?;
@@ -95,98 +95,96 @@ impl ConsulService {
     }
 
     /// A registration of an [`Outcome`], as clients see it.
-    pub(crate) async fn view_of(&self, one: &Registration) -> ServiceView {
+    pub(crate) async fn view_of_result(&self, one: &Registration) -> ServiceView {
         let states = match one.record.check {
-            Some(_) => self.state.states(one).await.unwrap_or_default(),
+            Some(_) => self.states(one).await.unwrap_or_default(),
             None => States::default(),
         };
-        self.state.view_of(&one.service, [(one, states)])
+        self.view_of(&one.service, [(one, states)])
     }
-}
 
-pub(super) async fn write(
-    state: &State,
-    user: &Permitted,
-    namespace: &str,
-    operations: &[Operation],
-    keys: Option<ConsulTxn>,
-) -> Result<(Outcome, ConsulOutcome), Error> {
-    if !user.has_leader() {
-        return Err(super::commit::no_quorum());
-    }
-    let servers = state.server_instances(&state.servers())?;
-    let live = Box::pin(live_on_deleted_nodes(state, namespace, operations)).await?;
-    let plan = || {
-        let directory = state.directory();
-        let mut draft = Draft::new(&directory, user, namespace, &servers);
-        draft.live = &live;
-        let outcome = draft.run(operations);
-        let changes = draft.changes();
-        let replacements = (!outcome.has_failed()).then(|| {
-            changes
-                .iter()
-                .map(|one| one.replacement(user, &state.server))
-                .collect()
-        });
-        (directory.catalog.clone(), replacements, (outcome, changes))
-    };
-    let done = Box::pin(user.replace_with_keys(keys, plan)).await;
-    let ((outcome, changes), keys) = done.map_err(|error| to_error(&error))?;
-    if outcome.has_failed() || !keys.failures.is_empty() {
-        return Ok((outcome, keys));
-    }
-    for change in changes {
-        let _turn = state.instance_turns.first(&change.name).await;
-        let current = state.directory().by_id.get(&change.name).cloned();
-        if let Some(gone) = change
-            .old
-            .filter(|old| current.is_none_or(|new| new.service != old.service))
-        {
-            let _turn = state.live_turns.first(&change.name).await;
-            // If that fails, the slot's leader removes it.
-            drop(state.server.deregister(&gone.removal()).await);
+    pub(super) async fn write_catalog(
+        &self,
+        user: &Permitted,
+        namespace: &str,
+        operations: &[Operation],
+        keys: Option<ConsulTxn>,
+    ) -> Result<(Outcome, ConsulOutcome), Error> {
+        if !user.has_leader() {
+            return Err(super::commit::no_quorum());
         }
-        Box::pin(state.publish(&state.server, &change.name, &States::default(), false)).await;
+        let servers = self.server_instances(&self.servers())?;
+        let live = Box::pin(self.live_on_deleted_nodes(namespace, operations)).await?;
+        let plan = || {
+            let directory = self.directory();
+            let mut draft = Draft::new(&directory, user, namespace, &servers);
+            draft.live = &live;
+            let outcome = draft.run(operations);
+            let changes = draft.changes();
+            let replacements = (!outcome.has_failed()).then(|| {
+                changes
+                    .iter()
+                    .map(|one| one.replacement(user, &self.server))
+                    .collect()
+            });
+            (directory.catalog.clone(), replacements, (outcome, changes))
+        };
+        let done = Box::pin(user.replace_with_keys(keys, plan)).await;
+        let ((outcome, changes), keys) = done.map_err(|error| to_error(&error))?;
+        if outcome.has_failed() || !keys.failures.is_empty() {
+            return Ok((outcome, keys));
+        }
+        for change in changes {
+            let _turn = self.instance_turns.first(&change.name).await;
+            let current = self.directory().by_id.get(&change.name).cloned();
+            if let Some(gone) = change
+                .old
+                .filter(|old| current.is_none_or(|new| new.service != old.service))
+            {
+                let _turn = self.live_turns.first(&change.name).await;
+                // If that fails, the slot's leader removes it.
+                drop(self.server.deregister(&gone.removal()).await);
+            }
+            Box::pin(self.publish(&self.server, &change.name, &States::default(), false)).await;
+        }
+        Ok((outcome, keys))
     }
-    Ok((outcome, keys))
-}
 
-/// The registrations of the agent routes on the nodes that operations delete, except those whose checks are all critical.
-async fn live_on_deleted_nodes(
-    state: &State,
-    namespace: &str,
-    operations: &[Operation],
-) -> Result<Vec<Name>, Error> {
-    let mut live = Vec::new();
-    for operation in operations {
-        if !matches!(
-            (operation.verb, &operation.object),
-            (Verb::Delete, Object::Node(_))
-        ) {
-            continue;
-        }
-        state
-            .server
-            .read_barrier()
-            .await
-            .map_err(|error| to_error(&error))?;
-        let mut all = Vec::from_iter(
-            state
-                .directory()
-                .by_node
-                .of(&Name::of_node(namespace, &operation.node))
-                .cloned(),
-        );
-        all.retain(|one| one.record.external.is_none() && !one.record.is_agent_lost);
-        for one in all {
-            let best = state
-                .statuses(&one)
+    /// The registrations of the agent routes on the nodes that operations delete, except those whose checks are all critical.
+    async fn live_on_deleted_nodes(
+        &self,
+        namespace: &str,
+        operations: &[Operation],
+    ) -> Result<Vec<Name>, Error> {
+        let mut live = Vec::new();
+        for operation in operations {
+            if !matches!(
+                (operation.verb, &operation.object),
+                (Verb::Delete, Object::Node(_))
+            ) {
+                continue;
+            }
+            self.server
+                .read_barrier()
                 .await
-                .and_then(|all| all.into_values().min());
-            if best.map_or(!one.is_node(), |best| best != CheckStatus::Critical) {
-                live.push(one.name());
+                .map_err(|error| to_error(&error))?;
+            let mut all = Vec::from_iter(
+                self.directory()
+                    .by_node
+                    .of(&Name::of_node(namespace, &operation.node))
+                    .cloned(),
+            );
+            all.retain(|one| one.record.external.is_none() && !one.record.is_agent_lost);
+            for one in all {
+                let best = self
+                    .statuses(&one)
+                    .await
+                    .and_then(|all| all.into_values().min());
+                if best.map_or(!one.is_node(), |best| best != CheckStatus::Critical) {
+                    live.push(one.name());
+                }
             }
         }
+        Ok(live)
     }
-    Ok(live)
 }

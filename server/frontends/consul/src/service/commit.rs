@@ -16,7 +16,7 @@ use quorate_types::{Error, ErrorCode};
 use super::batch::outdated;
 use super::directory::{Directory, Held, HeldChange};
 use super::edit::{Edit, Version};
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::record::{REPLACES, Record};
 use crate::status::States;
 
@@ -49,7 +49,7 @@ pub(super) struct Plan {
     file: Option<Name>,
 }
 
-impl State {
+impl ConsulService {
     /// Changes of different instances do not wait for each other.
     pub(super) async fn change(&self, change: Change) -> Result<(), Error> {
         let change = Arc::new(change);

@@ -7,7 +7,7 @@ use futures::future::OptionFuture;
 use quorate_server_service::{Service, Trusted};
 use quorate_types::ServiceKey;
 
-use super::{ConsulService, Journal, Keeper, MemberSettings, State, batch};
+use super::{ConsulService, Journal, Keeper, MemberSettings, batch};
 
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 /// Longer than an ordinary election, or a move to another member.
@@ -20,17 +20,17 @@ impl ConsulService {
         server: Trusted,
         datacenter: String,
         keeper: Option<Keeper>,
-    ) -> (Self, impl Future<Output = ()>) {
-        let state = State::new(
-            service.clone(),
+    ) -> (Arc<Self>, impl Future<Output = ()>) {
+        let consul = Self::new(
+            service,
             server,
             Journal::default(),
             batch::Queue::new().0,
             MemberSettings::default(),
             keeper,
         );
-        *state.last_contact.lock() = Some(Instant::now());
-        let observed = Arc::clone(&state);
+        *consul.last_contact.lock() = Some(Instant::now());
+        let observed = Arc::clone(&consul);
         let observing = async move {
             let mut compared = None;
             loop {
@@ -53,17 +53,17 @@ impl ConsulService {
                 }
             }
         };
-        let kept = Arc::clone(&state);
+        let kept = Arc::clone(&consul);
         let task = async move {
             let keeping = kept.keeper.as_ref().map(|keeper| keeper.run(&kept));
             tokio::join!(observing, OptionFuture::from(keeping));
         };
-        (Self { service, state }, task)
+        (consul, task)
     }
 
     /// The time since the last contact with a leader, if this is an edge node whose view of a service may be outdated.
     pub(crate) fn staleness(&self, service: &ServiceKey) -> Option<Duration> {
-        let age = self.state.last_contact.lock().as_ref()?.elapsed();
-        (age > STALE_AFTER || self.state.server.has_stale_view(service)).then_some(age)
+        let age = self.last_contact.lock().as_ref()?.elapsed();
+        (age > STALE_AFTER || self.server.has_stale_view(service)).then_some(age)
     }
 }

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use super::commit::{Change, no_quorum};
 use super::edit::{Edit, Presence, unknown};
-use super::{ConsulService, Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::record::Agent;
 use crate::status::{CheckState, States};
 
@@ -89,8 +89,7 @@ impl Receipt {
 impl ConsulService {
     /// Serves a [`Call`] that an edge node itself has made.
     pub(crate) async fn serve_agent(&self, caller: &Caller, call: &[u8]) -> Result<Vec<u8>, Error> {
-        let state = &*self.state;
-        let agent = state.server.agent_of(caller)?.map(Agent::from);
+        let agent = self.server.agent_of(caller)?.map(Agent::from);
         let (Some(edge), Some(agent)) = (caller.edge, agent) else {
             let why = "only an edge node may make this request";
             return Err(Error::new(ErrorCode::Unavailable, why));
@@ -100,22 +99,20 @@ impl ConsulService {
             Call::List => {
                 let host = Host {
                     agent,
-                    adopts_clients: !state.server.is_through_pool(caller),
+                    adopts_clients: !self.server.is_through_pool(caller),
                 };
-                let listing = Box::pin(state.list_kept(edge, host)).await;
+                let listing = Box::pin(self.list_kept(edge, host)).await;
                 return serde_json::to_vec(&listing).map_err(in_json);
             }
-            Call::Restore(receipt) => Box::pin(state.restore(&agent, &receipt)).await?,
-            Call::Report(report) => Box::pin(state.take_report(edge, &agent, report)).await?,
+            Call::Restore(receipt) => Box::pin(self.restore(&agent, &receipt)).await?,
+            Call::Report(report) => Box::pin(self.take_report(edge, &agent, report)).await?,
             Call::Leave { ends_sessions } => {
-                Box::pin(state.let_leave(edge, &agent, ends_sessions)).await?;
+                Box::pin(self.let_leave(edge, &agent, ends_sessions)).await?;
             }
         }
         Ok(Vec::new())
     }
-}
 
-impl State {
     async fn list_kept(&self, edge: u64, host: Host) -> Listing {
         let mut is_current = self.service.catch_up().await;
         // The leader would do this only in its next round.

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
 use super::edit::{Edit, Presence};
-use super::{ConsulService, Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::node::AGENT_CHECK;
 use crate::sender::Sender;
 
@@ -85,7 +85,7 @@ impl ConsulService {
                 .edge
                 .zip(sender.node_agent().map(HostAgent::from))
         } else {
-            let agents = Box::pin(self.state.server.connected_agents()).await;
+            let agents = Box::pin(self.server.connected_agents()).await;
             let mut named = agents.map_err(|error| to_error(&error))?.by_edge;
             named.retain(|_, one| one.name.eq_ignore_ascii_case(&session.node));
             named.pop_first().filter(|_| named.is_empty())
@@ -98,13 +98,11 @@ impl ConsulService {
 
     /// Returns once this member leads. It then has work here, even if no Consul client uses it.
     pub(crate) async fn until_leading(&self) {
-        while self.state.server.leading_term().is_none() {
+        while self.server.leading_term().is_none() {
             sleep(INTERVAL).await;
         }
     }
-}
 
-impl State {
     /// Runs until it is dropped.
     pub(super) async fn follow_agents(&self) {
         let (mut last_term, mut absences) = (None, Absences::new());

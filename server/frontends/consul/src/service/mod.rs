@@ -78,13 +78,6 @@ pub(crate) use self::view::{Entry, ServiceView};
 use crate::node::Node;
 use crate::sender::Sender;
 
-/// Consul's operations; cheap to clone.
-#[derive(Clone)]
-pub(crate) struct ConsulService {
-    service: Service,
-    state: Arc<State>,
-}
-
 /// The settings that only a member has.
 #[derive(Default)]
 pub(crate) struct MemberSettings {
@@ -95,7 +88,8 @@ pub(crate) struct MemberSettings {
     pub(crate) reconnect_timeout: Duration,
 }
 
-struct State {
+/// Consul's operations, and the state that they share.
+pub(crate) struct ConsulService {
     service: Service,
     /// For the index and the overviews, which all users share, and for the background loop.
     server: Trusted,
@@ -133,18 +127,18 @@ impl ConsulService {
         service: Service,
         server: Trusted,
         settings: MemberSettings,
-    ) -> Result<(Self, bool, impl Future<Output = ()>), Failure> {
+    ) -> Result<(Arc<Self>, bool, impl Future<Output = ()>), Failure> {
         let (journal, changes) = Journal::open(settings.pending.clone(), &server)?;
         let (queue, jobs) = batch::Queue::new();
         let mut has_work = !changes.is_empty() || settings.node != Node::default();
-        let state = State::new(service.clone(), server, journal, queue, settings, None);
-        has_work |= state.saved_beats.load();
-        has_work |= !state.directory().nodes.by_host.is_empty();
+        let consul = Self::new(service, server, journal, queue, settings, None);
+        has_work |= consul.saved_beats.load();
+        has_work |= !consul.directory().nodes.by_host.is_empty();
         for change in changes {
-            state.directory().hold(change);
+            consul.directory().hold(change);
         }
-        let task = upkeep::run(Arc::clone(&state), jobs);
-        Ok((Self { service, state }, has_work, task))
+        let task = upkeep::run(Arc::clone(&consul), jobs);
+        Ok((consul, has_work, task))
     }
 
     /// Returns a known caller. `login` is a user name and a password.
@@ -165,12 +159,12 @@ impl ConsulService {
     /// The host that a caller stands for. Over loopback that is the host of this `member`.
     pub(crate) fn sender<'a>(&self, caller: &'a Caller, member: &str) -> Result<Sender<'a>, Error> {
         let host = caller.source.map(|source| match source {
-            _ if source.is_loopback() && !self.state.server.is_on_one_host() => member.to_owned(),
+            _ if source.is_loopback() && !self.server.is_on_one_host() => member.to_owned(),
             IpAddr::V6(_) if source.is_loopback() => Ipv4Addr::LOCALHOST.to_string(),
             _ => source.to_string(),
         });
-        let agent = self.state.server.agent_of(caller)?.map(Into::into);
-        let is_adopted = host.is_some() && !self.state.server.is_through_pool(caller);
+        let agent = self.server.agent_of(caller)?.map(Into::into);
+        let is_adopted = host.is_some() && !self.server.is_through_pool(caller);
         Ok(Sender {
             caller,
             host,
@@ -181,15 +175,15 @@ impl ConsulService {
     }
 
     /// The last work before an orderly stop.
-    pub(crate) async fn leave(self, ends_sessions: bool) {
+    pub(crate) async fn leave(self: Arc<Self>, ends_sessions: bool) {
         match self.keeper() {
             Some(keeper) => keeper.leave(ends_sessions).await,
-            None => self.state.saved_beats.save().await,
+            None => self.saved_beats.save().await,
         }
     }
 
     pub(crate) fn keeper(&self) -> Option<&Keeper> {
-        self.state.keeper.as_ref()
+        self.keeper.as_ref()
     }
 
     /// Counts a route or a feature for `quorate doctor`.
@@ -207,12 +201,12 @@ impl ConsulService {
     }
 
     pub(crate) fn is_edge(&self) -> bool {
-        self.state.server.is_edge()
+        self.server.is_edge()
     }
 
     /// This cluster's region, and those that it imports.
     pub(crate) fn regions(&self) -> (Option<String>, Vec<String>) {
-        let catalog = self.state.server.catalog();
+        let catalog = self.server.catalog();
         (
             links::region(&catalog).map(|it| it.name),
             links::imported_regions(&catalog),
@@ -221,11 +215,9 @@ impl ConsulService {
 
     /// Needs no user, as in Consul.
     pub(crate) fn has_leader(&self) -> bool {
-        self.state.server.has_leader()
+        self.server.has_leader()
     }
-}
 
-impl State {
     fn new(
         service: Service,
         server: Trusted,
@@ -256,6 +248,7 @@ impl State {
             last_contact: Mutex::default(),
         })
     }
+
     /// The directory, up to date with this member's catalog.
     fn directory(&self) -> MutexGuard<'_, Directory> {
         let mut directory = self.directory.lock();

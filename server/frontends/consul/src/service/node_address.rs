@@ -15,9 +15,9 @@ impl ConsulService {
     ) -> Result<Option<String>, Error> {
         let user = self.service.permit(caller)?;
         let name = Name::of_node(DEFAULT_NAMESPACE, node);
-        let mut servers = self.state.server_instances(&self.state.servers())?;
+        let mut servers = self.server_instances(&self.servers())?;
         servers.retain(|one| one.node_name() == name);
-        let directory = self.state.directory();
+        let directory = self.directory();
         let all = servers.iter().chain(directory.by_node.of(&name));
         let visible = all.filter(|one| user.require(&one.service, Discover).is_ok());
         // A host may have registered again from a new address.

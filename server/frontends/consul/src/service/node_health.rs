@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
 use super::edit::Edit;
-use super::{ConsulService, Name, NewCheck, Registration, State};
+use super::{ConsulService, Name, NewCheck, Registration};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
 
@@ -68,7 +68,7 @@ impl ConsulService {
     /// The background loop repeats what fails. An edge node leaves this to its member.
     async fn spread_at_once(&self) {
         if !self.is_edge() {
-            drop(self.state.spread_failures().await);
+            drop(self.spread_failures().await);
         }
     }
 
@@ -84,9 +84,7 @@ impl ConsulService {
             .require(&node.service, Register)?;
         Ok(node)
     }
-}
 
-impl State {
     /// Runs until it is dropped. A pass over all registrations follows only a change.
     pub(super) async fn follow_nodes(&self) {
         let (mut done, mut logged) = (None, None);

@@ -11,7 +11,7 @@ use quorate_types::{Error, ServiceKey};
 use tokio::time::Instant;
 
 use super::view::incomplete;
-use super::{ServiceView, State};
+use super::{ConsulService, ServiceView};
 
 /// Beyond this number of namespaces, an overview is made for one request and not kept.
 const MAX_KEPT: usize = 1_024;
@@ -52,7 +52,7 @@ impl Overviews {
     }
 }
 
-impl State {
+impl ConsulService {
     /// Includes every change before this call, unless a slightly older overview `may_do`.
     pub(super) async fn overview(&self, namespace: &str, may_do: bool) -> Result<Views, Error> {
         if let Some(keeper) = &self.keeper {

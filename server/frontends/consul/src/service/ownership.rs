@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::commit::MEMBERS_TIMEOUT;
 use super::directory::{Directory, HeldChange, Users};
 use super::edit::{Version, unknown};
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
 use crate::status::States;
@@ -107,7 +107,7 @@ impl Registration {
     }
 }
 
-impl State {
+impl ConsulService {
     /// The registration that a new one replaces: its host's, or one of its service that has no passing check.
     pub(super) async fn predecessor(
         &self,

@@ -9,7 +9,7 @@ use quorate_types::{Error, Instance};
 use tokio::time::{Instant, sleep};
 
 use super::edit::unknown;
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::status::{CheckState, States};
 
 const REPLICATION_TIMEOUT: Duration = Duration::from_millis(250);
@@ -18,7 +18,7 @@ const REPLICATION_POLL: Duration = Duration::from_millis(10);
 /// The last heartbeats, or first states, of checks that share their instance with others, by instance and check ID.
 pub(super) type Heartbeats = HashMap<(Name, String), (Arc<Registration>, CheckState)>;
 
-impl State {
+impl ConsulService {
     /// A check keeps its state, or gets the one in `first`. Nothing is kept if the instance `is_new`.
     pub(super) async fn publish(
         &self,

@@ -13,7 +13,7 @@ use quorate_types::origin::LOCAL;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
 use super::overview::Views;
-use super::{ConsulService, Name, ServiceView, State};
+use super::{ConsulService, Name, ServiceView};
 use crate::status::States;
 
 /// How often a waiting reader looks for the changes that are not pushed: those of a namespace, and of registrations
@@ -26,7 +26,7 @@ pub(crate) enum Subject {
 }
 
 pub(crate) struct Reader<'a> {
-    state: &'a State,
+    consul: &'a ConsulService,
     user: Permitted,
     subject: Subject,
     /// The last read, before the user's rights filtered it. `None` if it failed.
@@ -41,7 +41,7 @@ impl ConsulService {
     pub(crate) fn reader(&self, caller: &Caller, subject: Subject) -> Result<Reader<'_>, Error> {
         let user = self.service.permit(caller)?;
         Ok(Reader {
-            state: &self.state,
+            consul: self,
             user,
             subject,
             seen: None,
@@ -53,7 +53,7 @@ impl ConsulService {
 
     /// Returns when this member begins to shut down.
     pub(crate) async fn stopping(&self) {
-        self.state.server.stopping().cancelled_owned().await;
+        self.server.stopping().cancelled_owned().await;
     }
 }
 
@@ -74,7 +74,7 @@ impl Reader<'_> {
             }
             Subject::Namespace(namespace) => {
                 let is_filtered = self.user.admit_listing(namespace)?;
-                let views = self.state.overview(namespace, self.has_waited);
+                let views = self.consul.overview(namespace, self.has_waited);
                 let views = self.seen.insert(views.await?);
                 if !is_filtered {
                     return Ok(Arc::clone(views));
@@ -94,14 +94,14 @@ impl Reader<'_> {
         if with_listed || self.user.name().is_none() {
             let name = Name::of_service(key);
             all = self
-                .state
+                .consul
                 .directory()
                 .spellings
                 .get(&name)
                 .cloned()
                 .unwrap_or_default();
             if with_listed {
-                all.extend(self.state.listed_spellings(&name).await);
+                all.extend(self.consul.listed_spellings(&name).await);
             }
             all.retain(|one| one != key && self.user.require(one, Discover).is_ok());
         }
@@ -114,7 +114,7 @@ impl Reader<'_> {
     async fn read_all(&self, keys: BTreeSet<ServiceKey>) -> Result<Views, Error> {
         let mut views = Vec::new();
         for key in keys {
-            let stamp = self.state.stamp(&self.user, &key).await?;
+            let stamp = self.consul.stamp(&self.user, &key).await?;
             views.push(Arc::new(ServiceView::read(&self.user, &key, stamp).await?));
         }
         Ok(views.into())
@@ -139,10 +139,10 @@ impl Reader<'_> {
             return Ok(views);
         }
         let all = self
-            .state
-            .server_instances(self.servers.insert(self.state.servers()))?;
+            .consul
+            .server_instances(self.servers.insert(self.consul.servers()))?;
         let servers = self
-            .state
+            .consul
             .view_of(&key, all.iter().map(|one| (&**one, States::default())));
         Ok(views.iter().cloned().chain([Arc::new(servers)]).collect())
     }
@@ -211,14 +211,14 @@ impl Reader<'_> {
             _ if self
                 .servers
                 .as_ref()
-                .is_some_and(|seen| *seen != self.state.servers()) =>
+                .is_some_and(|seen| *seen != self.consul.servers()) =>
             {
                 false
             }
             (Subject::Service(key), Some(seen)) => {
                 for view in seen.iter() {
                     if !self
-                        .state
+                        .consul
                         .stamp(&self.user, &view.key)
                         .await
                         .is_ok_and(|now| view.is_current(&now))
@@ -231,7 +231,7 @@ impl Reader<'_> {
                     .all(|key| seen.iter().any(|view| view.key == *key))
             }
             (Subject::Namespace(namespace), Some(seen)) => {
-                let now = self.state.overview(namespace, true).await;
+                let now = self.consul.overview(namespace, true).await;
                 now.is_ok_and(|now| Arc::ptr_eq(&now, seen))
             }
         }

@@ -12,14 +12,14 @@ use quorate_types::Ttl;
 use tokio::time::Instant;
 
 use super::publish::register;
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::status::States;
 
 /// The check states that this member last published for each registration whose only check is a TTL, by its identity,
 /// with the end of that TTL.
 pub(super) type LastBeats = HashMap<Name, (Arc<Registration>, States, Instant)>;
 
-impl State {
+impl ConsulService {
     pub(super) fn remember(&self, one: &Arc<Registration>, states: &States, left: Duration) {
         if one.record.has_ttl() && !one.record.is_monitored() {
             let beat = (Arc::clone(one), states.clone(), Instant::now() + left);

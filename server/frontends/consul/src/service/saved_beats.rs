@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::commit::MEMBERS_TIMEOUT;
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::status::CheckState;
 
 const FILE_NAME: &str = "states.json";
@@ -167,7 +167,7 @@ impl SavedBeats {
     }
 }
 
-impl State {
+impl ConsulService {
     /// Restores the states that the registry lacks after a start, and then saves new ones until it is dropped.
     pub(super) async fn keep_beats(&self) {
         let (beats, started) = (&self.saved_beats, Instant::now());

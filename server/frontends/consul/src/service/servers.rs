@@ -9,10 +9,9 @@ use quorate_mapping::consul::{NODES, SERVERS};
 use quorate_server_service::consul::Server;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
 
-use super::catalog::write;
 use super::commit::Change;
 use super::edit::Edit;
-use super::{ConsulService, Name, Object, Operation, Registration, ServiceView, State, Verb};
+use super::{ConsulService, Name, Object, Operation, Registration, ServiceView, Verb};
 use crate::node::{AGENT_CHECK, External, Node, VERSION};
 use crate::record::{Agent, CheckStatus, Metadata, host_of};
 use crate::sender::Sender;
@@ -39,14 +38,14 @@ impl Servers {
 impl ConsulService {
     /// The name of an edge node's node, as its registrations have it.
     pub(crate) fn node_name(&self, agent: &Agent, namespace: &str) -> String {
-        let node = self.state.agent_node(agent, namespace);
+        let node = self.agent_node(agent, namespace);
         node.map_or_else(|| agent.address.clone(), |node| node.name)
     }
 
     /// The connected edge nodes; at least the sender's.
     pub(crate) async fn edge_nodes(&self, sender: &Sender<'_>) -> Vec<Agent> {
         let mut all = Vec::from_iter(sender.agent.clone());
-        if let Ok(agents) = Box::pin(self.state.server.connected_agents()).await {
+        if let Ok(agents) = Box::pin(self.server.connected_agents()).await {
             all.extend(agents.by_edge.into_values().map(Agent::from));
         }
         all.sort_by(|a, b| (&a.name, &a.address).cmp(&(&b.name, &b.address)));
@@ -72,38 +71,35 @@ impl ConsulService {
         let mut all = Vec::new();
         for agent in self.edge_nodes(sender).await {
             let mut one = Registration::of_node(namespace, &agent.address)?;
-            one.record.node = self.state.agent_node(&agent, namespace).map(Box::new);
+            one.record.node = self.agent_node(&agent, namespace).map(Box::new);
             one.record.agent = Some(agent);
             all.push(one);
         }
         let nodes = all.iter().map(|one| (one, States::default()));
-        Ok(Some(self.state.view_of(&key, nodes)))
+        Ok(Some(self.view_of(&key, nodes)))
     }
 
-    pub(crate) fn servers(&self) -> Vec<(Server, Node)> {
+    pub(crate) fn servers_with_nodes(&self) -> Vec<(Server, Node)> {
         let with_node = |one: &Server| {
             (
                 one.clone(),
                 self.stored_node(&one.name)
-                    .unwrap_or_else(|| self.state.server_node(one)),
+                    .unwrap_or_else(|| self.server_node(one)),
             )
         };
-        self.state.servers().iter().map(with_node).collect()
+        self.servers().iter().map(with_node).collect()
     }
 
     /// The stored node with this name in the default namespace.
     pub(crate) fn stored_node(&self, name: &str) -> Option<Node> {
         Some(
-            self.state
-                .directory()
+            self.directory()
                 .nodes
                 .named(DEFAULT_NAMESPACE, name)?
                 .node(),
         )
     }
-}
 
-impl State {
     pub(super) fn servers(&self) -> Arc<[Server]> {
         let mut recent = self.servers.recent.lock();
         recent.take_if(|(at, all)| at.elapsed() > MAX_AGE || all.is_empty());
@@ -230,7 +226,7 @@ impl State {
                 node: own.name.clone(),
                 object: Object::Node(own),
             }];
-            Box::pin(write(self, &self.server, DEFAULT_NAMESPACE, &set, None))
+            Box::pin(self.write_catalog(&self.server, DEFAULT_NAMESPACE, &set, None))
                 .await?
                 .0
                 .into_result()?;

@@ -10,7 +10,7 @@ use quorate_proto::log::{ConsulSession, ConsulSessionCheck};
 use quorate_types::Error;
 use tokio::time::sleep;
 
-use super::{ConsulService, Name, State};
+use super::{ConsulService, Name};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
 
@@ -30,7 +30,7 @@ impl ConsulService {
         for check in &mut session.checks {
             let (id, namespace) = (&check.id, &check.namespace);
             let owner = {
-                let directory = self.state.directory();
+                let directory = self.directory();
                 let own = directory.by_check.of(&Name::new(namespace, id));
                 let own =
                     own.filter(|one| is_local && sender.owns(&one.record, &one.instance.address));
@@ -51,7 +51,7 @@ impl ConsulService {
                 ))
             };
             check.instance = owner.ok_or_else(missing)?.instance.id.clone();
-            if self.state.has_failed(check).await {
+            if self.has_failed(check).await {
                 return Err(invalid(format!(
                     "Check '{}' is in critical state; wait until it passes",
                     check.id
@@ -60,9 +60,7 @@ impl ConsulService {
         }
         Ok(())
     }
-}
 
-impl State {
     /// False while this member cannot know.
     async fn has_failed(&self, check: &ConsulSessionCheck) -> bool {
         let owner = self

@@ -8,7 +8,7 @@ use quorate_types::ServiceKey;
 use tokio::time::{Instant, timeout};
 
 use super::overview::live_services;
-use super::{Name, State};
+use super::{ConsulService, Name};
 
 /// The index takes a listing of all services, so lookups share it for this long. There can be many edge nodes.
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ struct Index {
     made: Option<Instant>,
 }
 
-impl State {
+impl ConsulService {
     /// While no listing is possible, the last one counts.
     pub(super) async fn listed_spellings(&self, name: &Name) -> Vec<ServiceKey> {
         let mut index = self.spellings.0.lock().await;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::commit::Change;
 use super::edit::Edit;
-use super::{Name, Registration, State, batch};
+use super::{ConsulService, Name, Registration, batch};
 use crate::node::AGENT_CHECK;
 use crate::record::CheckStatus;
 
@@ -27,19 +27,19 @@ const FULL_REPAIR_EVERY: u64 = 10;
 /// The number of held changes, for `/metrics`.
 pub(crate) static PENDING: AtomicI64 = AtomicI64::new(0);
 
-pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::Job>) {
+pub(super) async fn run(consul: Arc<ConsulService>, jobs: mpsc::UnboundedReceiver<batch::Job>) {
     let storing = async {
         let mut logged = None;
         loop {
-            count_held(&state);
-            let obstacle = store_held(&state).await;
-            state.remove_displaced().await;
+            count_held(&consul);
+            let obstacle = store_held(&consul).await;
+            consul.remove_displaced().await;
             if let Some(error) = obstacle.as_ref().filter(|it| Some(it.code()) != logged) {
                 tracing::warn!(%error, "cannot store a Consul change yet; it stays in force on this member");
             }
             logged = obstacle.map(|error| error.code());
-            remove_spent_files(&state).await;
-            state.overviews.forget_unused();
+            remove_spent_files(&consul).await;
+            consul.overviews.forget_unused();
             sleep(HELD_INTERVAL).await;
         }
     };
@@ -47,40 +47,40 @@ pub(super) async fn run(state: Arc<State>, jobs: mpsc::UnboundedReceiver<batch::
         let mut critical = HashMap::new();
         loop {
             sleep(CRITICAL_INTERVAL).await;
-            critical = reap_critical(&state, critical).await;
+            critical = reap_critical(&consul, critical).await;
         }
     };
     let confirming = async {
         loop {
-            let heartbeats = std::mem::take(&mut *state.heartbeats.lock());
+            let heartbeats = std::mem::take(&mut *consul.heartbeats.lock());
             sleep(CONFIRM_DELAY).await;
-            state.confirm(heartbeats).await;
+            consul.confirm(heartbeats).await;
         }
     };
     let repairing = async {
         for round in 1_u64.. {
             sleep(REPAIR_INTERVAL).await;
-            state
+            consul
                 .repeat_lost_beats(round.is_multiple_of(FULL_REPAIR_EVERY))
                 .await;
         }
     };
     tokio::join!(
-        Box::pin(state.follow_nodes()),
-        Box::pin(state.follow_agents()),
-        Box::pin(state.reap_abandoned_nodes()),
-        Box::pin(state.follow_session_checks()),
-        Box::pin(state.keep_beats()),
+        Box::pin(consul.follow_nodes()),
+        Box::pin(consul.follow_agents()),
+        Box::pin(consul.reap_abandoned_nodes()),
+        Box::pin(consul.follow_session_checks()),
+        Box::pin(consul.keep_beats()),
         Box::pin(repairing),
-        Box::pin(batch::run(&state, jobs)),
+        Box::pin(batch::run(&consul, jobs)),
         Box::pin(storing),
         Box::pin(confirming),
         Box::pin(reaping)
     );
 }
 
-fn count_held(state: &State) {
-    let count = state.directory().held.len();
+fn count_held(consul: &ConsulService) {
+    let count = consul.directory().held.len();
     let count = i64::try_from(count).unwrap_or(i64::MAX);
     match (PENDING.swap(count, Ordering::Relaxed), count) {
         (0, 1..) => tracing::warn!(
@@ -93,21 +93,21 @@ fn count_held(state: &State) {
 }
 
 /// Returns why a change must wait although there is a quorum, such as at the limit of persistent instances.
-async fn store_held(state: &State) -> Option<Error> {
-    let server = &state.server;
-    let names: Vec<_> = state.directory().held.keys().cloned().collect();
+async fn store_held(consul: &ConsulService) -> Option<Error> {
+    let server = &consul.server;
+    let names: Vec<_> = consul.directory().held.keys().cloned().collect();
     let mut obstacle = None;
     for name in names {
-        let held = (state.directory().held.get(&name))
+        let held = (consul.directory().held.get(&name))
             .map(|held| (held.user.clone(), held.removed.clone()));
         let Some((user, removed)) = held else {
             continue;
         };
         if server.has_leader() {
             let resumed = match removed.filter(|gone| gone.name() == name) {
-                Some(gone) => Box::pin(state.remove(&user, gone, Edit::Resume)).await,
+                Some(gone) => Box::pin(consul.remove(&user, gone, Edit::Resume)).await,
                 None => {
-                    Box::pin(state.change(Change::new(name.clone(), &user, Edit::Resume))).await
+                    Box::pin(consul.change(Change::new(name.clone(), &user, Edit::Resume))).await
                 }
             };
             match resumed {
@@ -116,26 +116,26 @@ async fn store_held(state: &State) -> Option<Error> {
                 Err(error) if error.code() == ErrorCode::Conflict => {}
                 Err(error) => {
                     tracing::warn!(id = name.id, %error, "undoing a Consul change that was made without a quorum");
-                    state.directory().release(&name);
+                    consul.directory().release(&name);
                     continue;
                 }
             }
         }
         // A change must not come between the lookup and the renewal.
-        let _turn = state.instance_turns.first(&name).await;
-        state.renew(server, &name).await;
+        let _turn = consul.instance_turns.first(&name).await;
+        consul.renew(server, &name).await;
     }
     obstacle
 }
 
 /// Removes the files of the changes that were undone, or replaced by a registration through another member.
-async fn remove_spent_files(state: &State) {
-    let mut files = state.journal.names().await;
-    for held in state.directory().held.values() {
+async fn remove_spent_files(consul: &ConsulService) {
+    let mut files = consul.journal.names().await;
+    for held in consul.directory().held.values() {
         files.remove(&held.file);
     }
     for file in files {
-        if state.remove_spent_file(&file).await.is_err() {
+        if consul.remove_spent_file(&file).await.is_err() {
             return;
         }
     }
@@ -145,23 +145,23 @@ async fn remove_spent_files(state: &State) {
 type Critical = HashMap<(Name, String), (Arc<Registration>, Instant)>;
 
 /// Every member with the Consul API counts for itself, since the Raft leader may not be one of them.
-async fn reap_critical(state: &State, before: Critical) -> Critical {
+async fn reap_critical(consul: &ConsulService, before: Critical) -> Critical {
     let is_timed = |one: &&Arc<Registration>| {
         one.record.is_agent_lost
             || (one.record.maintenance.is_none()
                 && (one.record.checks()).any(|check| check.deregister_after_s.is_some()))
     };
-    let watched = Vec::from_iter(state.directory().by_id.values().filter(is_timed).cloned());
+    let watched = Vec::from_iter(consul.directory().by_id.values().filter(is_timed).cloned());
     let mut critical = Critical::new();
     for one in watched {
         tokio::task::consume_budget().await;
-        let states = state.states(&one).await;
-        let Some(states) = states.filter(|_| state.server.has_leader()) else {
+        let states = consul.states(&one).await;
+        let Some(states) = states.filter(|_| consul.server.has_leader()) else {
             continue;
         };
         // The checks of a lost host say nothing about its programs.
         let limits = match one.record.is_agent_lost {
-            true => vec![(AGENT_CHECK, state.reconnect_timeout)],
+            true => vec![(AGENT_CHECK, consul.reconnect_timeout)],
             false => Vec::from_iter(one.record.checks().filter_map(|check| {
                 let limit = Duration::from_secs(check.deregister_after_s?);
                 (states.status(&check.id) == CheckStatus::Critical).then_some((&*check.id, limit))
@@ -177,7 +177,7 @@ async fn reap_critical(state: &State, before: Critical) -> Critical {
         }
         if is_over {
             let edit = Edit::Reap(Arc::clone(&one));
-            let reaping = state.remove(&state.server, Arc::clone(&one), edit);
+            let reaping = consul.remove(&consul.server, Arc::clone(&one), edit);
             if reaping.await.is_ok() {
                 tracing::info!(service = %one.service, id = one.instance.id, "deregistered a Consul instance that stayed critical");
             }

@@ -14,7 +14,7 @@ use quorate_types::{Error, ErrorCode, ServiceKey, input};
 
 use super::directory::Registrations;
 use super::nodes::Nodes;
-use super::{Registration, State, workers};
+use super::{ConsulService, Registration, workers};
 use crate::node::External;
 use crate::record::{CheckStatus, DEREGISTERED, Record, STATUS, host_of};
 use crate::sender::Sender;
@@ -62,7 +62,7 @@ impl PartialEq for Stamp {
     }
 }
 
-impl State {
+impl ConsulService {
     pub(super) async fn stamp(&self, user: &Permitted, key: &ServiceKey) -> Result<Stamp, Error> {
         let revision = user.revision(key).await?.ok_or_else(incomplete)?;
         let directory = self.directory();

@@ -58,7 +58,7 @@ impl Operations<'_> {
 
     /// The result of the operation at a position among these, from the registration that has its object.
     pub(crate) async fn result(&self, position: usize, found: Arc<Registration>) -> Option<Value> {
-        let mut view = self.api.consul.view_of(&found).await;
+        let mut view = self.api.consul.view_of_result(&found).await;
         if found.record.is_node && found.record.external.is_some() {
             // A later operation may have changed it.
             view.entries.first_mut()?.stored_node = Some(found);

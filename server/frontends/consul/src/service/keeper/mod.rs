@@ -28,7 +28,7 @@ use super::edit::{Edit, not_ttl};
 use super::kept::Call;
 use super::overview::Views;
 use super::ownership::find;
-use super::{Name, Registration, State};
+use super::{ConsulService, Name, Registration};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
 use crate::status::{CheckState, States};
@@ -220,7 +220,7 @@ impl Keeper {
     }
 
     /// The host's registrations in a namespace. No member requests probes at such a time, so this runs those that are due.
-    pub(super) async fn views(&self, state: &State, namespace: &str) -> Views {
+    pub(super) async fn views(&self, consul: &ConsulService, namespace: &str) -> Views {
         let mut all = Vec::from_iter(self.ledger.lock().directory.by_id.values().cloned());
         all.retain(|kept| kept.service.namespace() == namespace);
         all.sort_by(|a, b| a.instance.id.cmp(&b.instance.id));
@@ -234,7 +234,7 @@ impl Keeper {
                     .agent_probe(&defined)
                     .filter(|_| !probed.contains_key(&key));
                 running.extend(
-                    probe.map(|probe| async { Some((key, run_probe(state, probe).await?)) }),
+                    probe.map(|probe| async { Some((key, run_probe(consul, probe).await?)) }),
                 );
             }
         }
@@ -257,20 +257,20 @@ impl Keeper {
         drop(ledger);
         let views = services
             .into_iter()
-            .map(|(key, all)| Arc::new(state.view_of(key, all)));
+            .map(|(key, all)| Arc::new(consul.view_of(key, all)));
         views.collect()
     }
 }
 
 /// Returns the check's state, and when its next probe is due.
 async fn run_probe(
-    state: &State,
+    consul: &ConsulService,
     mut probe: quorate_proto::v1::AgentProbe,
 ) -> Option<(CheckState, Instant)> {
     let settings = probe.check.as_mut()?.probe.as_mut()?;
     settings.timeout_ms = settings.timeout_ms.min(MAX_PROBE_TIMEOUT_MS);
     let interval = Duration::from_millis(settings.interval_ms.into());
-    let result = match state.server.run_agent_probe(&probe).await.outcome? {
+    let result = match consul.server.run_agent_probe(&probe).await.outcome? {
         Outcome::Passed(_) => CheckState::new(CheckStatus::Passing, ""),
         Outcome::Busy(output) => CheckState::new(CheckStatus::Warning, &output),
         Outcome::Failed(output) => CheckState::new(CheckStatus::Critical, &output),

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Keeper;
 use crate::service::kept::{AGENT_PATH, Call, Listing};
-use crate::service::{Registration, State};
+use crate::service::{ConsulService, Registration};
 
 const INTERVAL: Duration = Duration::from_millis(250);
 /// The pause after a round that has failed.
@@ -46,12 +46,12 @@ struct Progress {
 
 impl Keeper {
     /// Runs until it is dropped.
-    pub(in crate::service) async fn run(&self, state: &State) {
+    pub(in crate::service) async fn run(&self, consul: &ConsulService) {
         let mut progress = Progress::default();
         loop {
             let mut is_done = true;
             if let Some(connection) = self.upstream.connection() {
-                is_done = Box::pin(self.round(state, &mut progress, &connection)).await;
+                is_done = Box::pin(self.round(consul, &mut progress, &connection)).await;
                 let synced = Some(connection);
                 self.synced
                     .send_if_modified(|old| std::mem::replace(old, synced.clone()) != synced);
@@ -102,9 +102,14 @@ impl Keeper {
     }
 
     /// Returns false if some work has failed, and has to be repeated.
-    async fn round(&self, state: &State, progress: &mut Progress, connection: &str) -> bool {
+    async fn round(
+        &self,
+        consul: &ConsulService,
+        progress: &mut Progress,
+        connection: &str,
+    ) -> bool {
         let was_away = progress.listed_on.as_deref() != Some(connection);
-        let before = std::mem::replace(&mut progress.catalog, state.server.catalog());
+        let before = std::mem::replace(&mut progress.catalog, consul.server.catalog());
         progress.needs_listing |= was_away
             || self.ledger.lock().has_unconfirmed_writes()
             || self.concerns_host(&before, &progress.catalog);
