@@ -12,7 +12,7 @@ use super::registration::ServiceDefinition;
 use super::request::Query;
 use super::{Api, left_out};
 use crate::record::CheckStatus;
-use crate::service::Name;
+use crate::service::{Edit, Name};
 use crate::status::CheckState;
 
 type Reply = Result<(), Rejection>;
@@ -42,7 +42,7 @@ pub(super) async fn deregister(
     Path(id): Path<String>,
 ) -> Reply {
     let (sender, name) = (query.sender(&api)?, query.name(&id));
-    let done = api.consul.deregister(&sender, &name).await;
+    let done = api.consul.edit(&sender, &name, Edit::Deregister).await;
     done.map_err(|error| Rejection::of_service(error, &id))
 }
 
@@ -51,9 +51,9 @@ pub(super) async fn maintenance(
     query: Query,
     Path(id): Path<String>,
 ) -> Reply {
-    let reason = maintenance_reason(&query)?;
+    let maintenance = Edit::Maintenance(maintenance_reason(&query)?);
     let (sender, name) = (query.sender(&api)?, query.name(&id));
-    let done = api.consul.set_maintenance(&sender, &name, reason).await;
+    let done = api.consul.edit(&sender, &name, maintenance).await;
     done.map_err(|error| Rejection::of_service(error, &id))
 }
 
@@ -74,17 +74,13 @@ fn maintenance_reason(query: &Query) -> Result<Option<String>, Error> {
 }
 
 pub(super) async fn add_check(State(api): State<Api>, query: Query, body: Body) -> Reply {
-    let (namespace, service, new) = read::<CheckDefinition>(&api, body)
-        .await?
-        .separate(&query.namespace)?;
+    let definition: CheckDefinition = read(&api, body).await?;
+    let (namespace, service, new) = definition.separate(&query.namespace)?;
     let sender = query.sender(&api)?;
     match service {
         Some(id) => {
-            Box::pin(
-                api.consul
-                    .add_check(&sender, &Name::new(&namespace, &id), new),
-            )
-            .await?
+            let (name, edit) = (Name::new(&namespace, &id), Edit::AddCheck(Box::new(new)));
+            api.consul.edit(&sender, &name, edit).await?;
         }
         None => Box::pin(api.consul.add_node_check(&sender, &namespace, new)).await?,
     }
@@ -97,7 +93,10 @@ pub(super) async fn remove_check(
     Path(id): Path<String>,
 ) -> Reply {
     let (sender, name) = (query.sender(&api)?, query.name(&id));
-    let done = api.consul.remove_check(&sender, &name).await;
+    let done = api
+        .consul
+        .edit(&sender, &name, Edit::RemoveCheck(id.clone()))
+        .await;
     done.map_err(|error| Rejection::of_check(error, &id))
 }
 
@@ -119,6 +118,6 @@ pub(super) async fn heartbeat(
         _ => return Err(left_out::route(&api, "PUT /v1/agent/check")),
     };
     let (sender, name) = (query.sender(&api)?, query.name(&id));
-    let done = Box::pin(api.consul.heartbeat(&sender, &name, state)).await;
+    let done = api.consul.heartbeat(&sender, &name, state).await;
     done.map_err(|error| Rejection::of_check(error, &id))
 }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use quorate_auth::ServiceRight::Register;
+use quorate_auth::ServiceRight::{self, Register};
 use quorate_server_base::address;
 use quorate_server_service::Permitted;
 use quorate_types::{Error, ErrorCode, Instance};
 
-use super::commit::Change;
-use super::edit::{Edit, not_ttl};
-use super::ownership::find;
+use super::commit::{Change, no_quorum};
+use super::edit::{Edit, first_states, not_ttl};
+use super::ownership::{Id, find};
 use super::{ConsulService, DefinedCheck, Name, Registration, probe_target};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
@@ -21,7 +21,41 @@ const ATTEMPTS: usize = 8;
 /// A check with its first status.
 pub(crate) type NewCheck = (DefinedCheck, CheckStatus);
 
+/// A registration whose user has the right to make it.
+pub(super) struct Admitted {
+    pub(super) new: Registration,
+    /// The first states of its checks.
+    pub(super) first: States,
+    /// The right that its probes need.
+    pub(super) right: ServiceRight,
+    pub(super) replaces_checks: bool,
+}
+
+/// Where the writes go: to the catalog and the registry at a member, and to the ledger at an edge node.
+#[tonic::async_trait]
+pub(super) trait Writer: Sync {
+    async fn write_registration(&self, by: Author<'_>, admitted: Admitted) -> Result<(), Error>;
+
+    /// `id` is that of the check for [`Edit::RemoveCheck`], and otherwise that of the registration.
+    async fn write_edit(&self, by: Author<'_>, id: &Name, edit: Edit) -> Result<(), Error>;
+
+    async fn write_beat(&self, by: Author<'_>, id: &Name, state: CheckState) -> Result<(), Error>;
+
+    /// The last work before an orderly stop.
+    async fn finish(&self, ends_sessions: bool);
+}
+
+/// The user and the sender of a write.
+pub(super) type Author<'a> = (&'a Permitted, &'a Sender<'a>);
+
 impl ConsulService {
+    pub(super) fn writer(&self) -> &dyn Writer {
+        match &self.keeper {
+            Some(keeper) => keeper,
+            None => self,
+        }
+    }
+
     /// Adds or replaces a registration. `new` has no checks yet.
     pub(crate) async fn register(
         &self,
@@ -45,45 +79,37 @@ impl ConsulService {
         if let Some(agent) = sender.local_agent() {
             new.record.host = Some(agent.source.clone());
         }
-        let mut packed = new.clone();
-        packed.fit_tags();
-        let packed = packed.settled()?;
-        if let Some(keeper) = self.keeper() {
-            return keeper.register(sender, packed, first, replaces_checks);
-        }
-        if address::is_local(&new.instance.address) {
-            let Instance { id, address, .. } = &new.instance;
-            self.service
-                .registry()
-                .review_address(id, address, sender.source());
-        }
-        Box::pin(self.place(&user, sender, &mut new)).await;
-        new.fit_tags();
-        let id = new.client_name();
-        let _turn = self.id_turns.first(&id).await;
-        let (user, first, new) = (&user, &first, &new);
-        until_current(move || async move {
-            let old = self.predecessor(user, new).await?;
-            let name = match &old {
-                Some(old) => old.name(),
-                None => {
-                    let is_taken = !user.has_leader() && self.is_taken(new).await;
-                    self.directory().free_name(new, is_taken)
-                }
-            };
-            let edit = Edit::Register {
-                new: Box::new(new.clone().renamed(&name.id)),
-                replaces_checks,
-            };
-            let change = Change {
-                right,
-                first: first.clone(),
-                chosen: Some(old),
-                ..Change::new(name, user, edit)
-            };
-            Box::pin(self.change(change)).await
-        })
-        .await
+        let admitted = Admitted {
+            new,
+            first,
+            right,
+            replaces_checks,
+        };
+        self.writer()
+            .write_registration((&user, sender), admitted)
+            .await
+    }
+
+    /// Changes or removes the registration that a client's ID means.
+    pub(crate) async fn edit(
+        &self,
+        sender: &Sender<'_>,
+        id: &Name,
+        edit: Edit,
+    ) -> Result<(), Error> {
+        let user = self.service.permit(sender.caller)?;
+        self.writer().write_edit((&user, sender), id, edit).await
+    }
+
+    /// Sets the state of a TTL check, and restarts its TTL. Needs no quorum.
+    pub(crate) async fn heartbeat(
+        &self,
+        sender: &Sender<'_>,
+        id: &Name,
+        state: CheckState,
+    ) -> Result<(), Error> {
+        let user = self.service.permit(sender.caller)?;
+        self.writer().write_beat((&user, sender), id, state).await
     }
 
     /// Records a new registration's node, and how it stands to the others there.
@@ -113,148 +139,97 @@ impl ConsulService {
         Ok(())
     }
 
-    pub(crate) async fn deregister(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
-        let user = &self.service.permit(sender.caller)?;
-        if let Some(keeper) = self.keeper() {
-            return keeper.change(user, sender, id, Edit::Deregister, States::default());
+    /// Fails with `Unavailable` for a service's ID that only other members may know.
+    async fn current_owner(&self, by: Author<'_>, id: Id<'_>) -> Result<Arc<Registration>, Error> {
+        let is_known = self.service.catch_up().await || matches!(id, Id::Check(_));
+        match find(&self.directory(), id, by) {
+            Err(error) if error.code() == ErrorCode::NotFound && !is_known => Err(no_quorum()),
+            found => found,
         }
-        let _turn = self.id_turns.first(id).await;
-        until_current(move || async move {
-            let one = self.service_of(user, sender, id).await?;
-            self.check_removable(sender, &one).await?;
-            self.remove(user, one, Edit::Deregister).await
-        })
-        .await
     }
+}
 
-    /// Starts maintenance mode, with a reason, or ends it.
-    pub(crate) async fn set_maintenance(
-        &self,
-        sender: &Sender<'_>,
-        id: &Name,
-        reason: Option<String>,
-    ) -> Result<(), Error> {
-        let (user, reason) = (&self.service.permit(sender.caller)?, &reason);
-        if let Some(keeper) = self.keeper() {
-            let edit = Edit::Maintenance(reason.clone());
-            return keeper.change(user, sender, id, edit, States::default());
+#[tonic::async_trait]
+impl Writer for ConsulService {
+    async fn write_registration(&self, by: Author<'_>, admitted: Admitted) -> Result<(), Error> {
+        let ((user, sender), mut new) = (by, admitted.new);
+        new.clone().packed()?;
+        if address::is_local(&new.instance.address) {
+            let Instance { id, address, .. } = &new.instance;
+            self.service
+                .registry()
+                .review_address(id, address, sender.source());
         }
+        Box::pin(self.place(user, sender, &mut new)).await;
+        new.fit_tags();
+        let id = new.client_name();
+        let _turn = self.id_turns.first(&id).await;
+        let (first, new) = (&admitted.first, &new);
         until_current(move || async move {
-            let one = self.service_of(user, sender, id).await?;
-            let change = Change::of(one, user, Edit::Maintenance(reason.clone()));
-            Box::pin(self.change(change)).await
-        })
-        .await
-    }
-
-    /// Adds a check to the registration with the ID `service`, or replaces the one with its own ID.
-    pub(crate) async fn add_check(
-        &self,
-        sender: &Sender<'_>,
-        service: &Name,
-        new: NewCheck,
-    ) -> Result<(), Error> {
-        let (user, new) = (&self.service.permit(sender.caller)?, &new);
-        if let Some(keeper) = self.keeper() {
-            let edit = Edit::AddCheck(Box::new(new.0.clone()));
-            return keeper.change(
-                user,
-                sender,
-                service,
-                edit,
-                first_states(std::slice::from_ref(new)),
-            );
-        }
-        until_current(move || async move {
-            let one = self.service_of(user, sender, service).await?;
-            let mut added = [new.0.clone()];
-            let right = probe_target::admit(user, &one, &mut added, sender).await?;
-            let [added] = added;
+            let old = self.predecessor(user, new).await?;
+            let name = match &old {
+                Some(old) => old.name(),
+                None => {
+                    let is_taken = !user.has_leader() && self.is_taken(new).await;
+                    self.directory().free_name(new, is_taken)
+                }
+            };
+            let edit = Edit::Register {
+                new: Box::new(new.clone().renamed(&name.id)),
+                replaces_checks: admitted.replaces_checks,
+            };
             let change = Change {
-                right,
-                first: first_states(std::slice::from_ref(new)),
-                ..Change::of(one, user, Edit::AddCheck(Box::new(added)))
+                right: admitted.right,
+                first: first.clone(),
+                chosen: Some(old),
+                ..Change::new(name, user, edit)
             };
             Box::pin(self.change(change)).await
         })
         .await
     }
 
-    pub(crate) async fn remove_check(&self, sender: &Sender<'_>, id: &Name) -> Result<(), Error> {
-        let user = &self.service.permit(sender.caller)?;
-        if let Some(keeper) = self.keeper() {
-            let owner = keeper.owner_of_check(user, sender, id)?.name();
-            let edit = Edit::RemoveCheck(id.id.clone());
-            return keeper.change(user, sender, &owner, edit, States::default());
-        }
+    async fn write_edit(&self, by: Author<'_>, id: &Name, edit: Edit) -> Result<(), Error> {
+        let _turn = match edit {
+            Edit::Deregister => Some(self.id_turns.first(id).await),
+            _ => None,
+        };
+        let ((user, sender), id, edit) = (by, edit.subject(id), &edit);
         until_current(move || async move {
-            self.service.catch_up().await;
-            let one = self.owner_of_check(user, sender, id)?;
-            self.check_removable(sender, &one).await?;
-            let change = Change::of(one, user, Edit::RemoveCheck(id.id.clone()));
+            let one = self.current_owner(by, id).await?;
+            if matches!(edit, Edit::Deregister | Edit::RemoveCheck(_)) {
+                self.check_removable(sender, &one).await?;
+            }
+            if matches!(edit, Edit::Deregister) {
+                return self.remove(user, one, Edit::Deregister).await;
+            }
+            let mut change = Change::of(Arc::clone(&one), user, edit.clone());
+            change.first = edit.first_states();
+            if let Edit::AddCheck(added) = &mut change.edit {
+                let added = std::slice::from_mut(&mut added.0);
+                change.right = probe_target::admit(user, &one, added, sender).await?;
+            }
             Box::pin(self.change(change)).await
         })
         .await
     }
 
-    /// Sets the state of a TTL check, and restarts its TTL. Needs no quorum.
-    pub(crate) async fn heartbeat(
-        &self,
-        sender: &Sender<'_>,
-        id: &Name,
-        state: CheckState,
-    ) -> Result<(), Error> {
-        let user = self.service.permit(sender.caller)?;
-        if let Some(keeper) = self.keeper() {
-            return keeper.heartbeat(&user, sender, id, state).await;
-        }
-        let mut found = self.owner_of_check(&user, sender, id);
+    async fn write_beat(&self, by: Author<'_>, id: &Name, state: CheckState) -> Result<(), Error> {
+        let (user, _) = by;
+        let owner = || find(&self.directory(), Id::Check(id), by);
+        let mut found = owner();
         // It may have been registered through another member a moment ago.
         if found.is_err() && self.service.catch_up().await {
-            found = self.owner_of_check(&user, sender, id);
+            found = owner();
         }
         let one = found?;
         one.ttl_of(&id.id).ok_or_else(not_ttl)?;
-        self.beat(&user, one, &id.id, state, None).await
+        self.beat(user, one, &id.id, state, None).await
     }
 
-    /// Fails with `Unavailable` for an ID that only other members may know.
-    async fn service_of(
-        &self,
-        user: &Permitted,
-        sender: &Sender<'_>,
-        id: &Name,
-    ) -> Result<Arc<Registration>, Error> {
-        let is_current = self.service.catch_up().await;
-        let directory = self.directory();
-        match find(
-            &directory,
-            &directory.by_client_id,
-            ("service", id),
-            user,
-            sender,
-        ) {
-            Err(error) if error.code() == ErrorCode::NotFound && !is_current => {
-                Err(super::commit::no_quorum())
-            }
-            found => found,
-        }
+    async fn finish(&self, _ends_sessions: bool) {
+        self.saved_beats.save().await;
     }
-
-    fn owner_of_check(
-        &self,
-        user: &Permitted,
-        sender: &Sender<'_>,
-        id: &Name,
-    ) -> Result<Arc<Registration>, Error> {
-        let directory = self.directory();
-        find(&directory, &directory.by_check, ("check", id), user, sender)
-    }
-}
-
-fn first_states(checks: &[NewCheck]) -> States {
-    let state = |(one, status): &NewCheck| (one.check.id.clone(), CheckState::new(*status, ""));
-    States(checks.iter().map(state).collect())
 }
 
 /// Repeats an attempt that chose its registration from an outdated directory.

@@ -9,7 +9,9 @@ use quorate_types::{Error, ErrorCode};
 
 use super::directory::Directory;
 use super::node_health::Failures;
-use super::{DefinedCheck, Name, Registration};
+use super::ownership::Id;
+use super::{Name, NewCheck, Registration};
+use crate::status::{CheckState, States};
 
 /// How many former hosts of its ID a registration remembers.
 const MAX_FORMER_HOSTS: usize = 16;
@@ -19,7 +21,7 @@ pub(super) type Version = Option<Arc<Registration>>;
 
 /// The state of a registration's agent.
 #[derive(Clone, Copy)]
-pub(super) enum Presence {
+pub(crate) enum Presence {
     Connected,
     /// The registration is critical.
     Lost,
@@ -27,7 +29,8 @@ pub(super) enum Presence {
     Left(u64),
 }
 
-pub(super) enum Edit {
+#[derive(Clone)]
+pub(crate) enum Edit {
     /// Keeps the maintenance mode of the registration that it replaces. Unless it `replaces_checks`, it also keeps the
     /// checks that were added to its host's registration by themselves.
     Register {
@@ -38,7 +41,7 @@ pub(super) enum Edit {
     /// Starts maintenance mode, with a reason, or ends it.
     Maintenance(Option<String>),
     /// Adds a check, or replaces the one with its ID.
-    AddCheck(Box<DefinedCheck>),
+    AddCheck(Box<NewCheck>),
     RemoveCheck(String),
     /// Takes over the former hosts of another registration with its ID, which is about to go.
     Outlast(Arc<Registration>),
@@ -53,6 +56,22 @@ pub(super) enum Edit {
 }
 
 impl Edit {
+    /// What the ID in a client's request for this edit names.
+    pub(super) fn subject<'a>(&self, id: &'a Name) -> Id<'a> {
+        match self {
+            Self::RemoveCheck(_) => Id::Check(id),
+            _ => Id::Service(id),
+        }
+    }
+
+    /// The first state of the check that it adds.
+    pub(super) fn first_states(&self) -> States {
+        match self {
+            Self::AddCheck(added) => first_states(std::slice::from_ref(added)),
+            _ => States::default(),
+        }
+    }
+
     /// Whether a client's change would leave a stored registration as it is, except for its time.
     pub(super) fn repeats(&self, directory: &Directory, stored: &Registration) -> bool {
         matches!(self, Self::Register { .. } | Self::Maintenance(_))
@@ -92,11 +111,12 @@ impl Edit {
                 new.record.maintenance.clone_from(reason);
             }
             Self::AddCheck(added) => {
+                let (added, _) = &**added;
                 new = existing()?;
                 let mut checks = new.checks();
                 match checks.iter_mut().find(|one| one.check.id == added.check.id) {
-                    Some(same) => *same = DefinedCheck::clone(added),
-                    None => checks.push(DefinedCheck::clone(added)),
+                    Some(same) => *same = added.clone(),
+                    None => checks.push(added.clone()),
                 }
                 new.set_checks(checks)?;
             }
@@ -204,4 +224,9 @@ pub(super) fn unknown(kind: &str, name: &Name) -> Error {
 pub(super) fn not_ttl() -> Error {
     let why = "this check is a probe; only a TTL check can be updated";
     Error::new(ErrorCode::FailedPrecondition, why)
+}
+
+pub(super) fn first_states(checks: &[NewCheck]) -> States {
+    let state = |(one, status): &NewCheck| (one.check.id.clone(), CheckState::new(*status, ""));
+    States(checks.iter().map(state).collect())
 }

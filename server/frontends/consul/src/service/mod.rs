@@ -65,6 +65,7 @@ pub(crate) use self::agent::NewCheck;
 pub(crate) use self::catalog::{Object, Operation, Outcome, Verb};
 use self::directory::Directory;
 pub(crate) use self::directory::Name;
+pub(crate) use self::edit::Edit;
 use self::journal::Journal;
 pub(crate) use self::keeper::{Keeper, Relayed, SharedLedger};
 pub(crate) use self::kept::AGENT_PATH;
@@ -176,10 +177,7 @@ impl ConsulService {
 
     /// The last work before an orderly stop.
     pub(crate) async fn leave(self: Arc<Self>, ends_sessions: bool) {
-        match self.keeper() {
-            Some(keeper) => keeper.leave(ends_sessions).await,
-            None => self.saved_beats.save().await,
-        }
+        self.writer().finish(ends_sessions).await;
     }
 
     pub(crate) fn keeper(&self) -> Option<&Keeper> {

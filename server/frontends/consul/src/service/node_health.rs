@@ -53,10 +53,8 @@ impl ConsulService {
             node.record.maintenance = reason;
             Box::pin(self.register(sender, node, Vec::new(), false)).await?;
         } else {
-            match self
-                .set_maintenance(sender, &Name::new(namespace, NODES), None)
-                .await
-            {
+            let name = Name::new(namespace, NODES);
+            match self.edit(sender, &name, Edit::Maintenance(None)).await {
                 Err(error) if error.code() == ErrorCode::NotFound => {}
                 ended => ended?,
             }

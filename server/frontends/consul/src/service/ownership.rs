@@ -15,26 +15,35 @@ use quorate_types::instance::MAX_ID;
 use quorate_types::{Error, ErrorCode};
 use tokio::time::{Instant, sleep};
 
+use super::agent::Author;
 use super::commit::MEMBERS_TIMEOUT;
-use super::directory::{Directory, HeldChange, Users};
+use super::directory::{Directory, HeldChange};
 use super::edit::{Version, unknown};
 use super::{ConsulService, Name, Registration};
 use crate::record::CheckStatus;
-use crate::sender::Sender;
 use crate::status::States;
 
 /// How long a new registration gets to pass a check before another host's may replace it.
 const FIRST_RESULT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// An ID in a client's request.
+#[derive(Clone, Copy)]
+pub(super) enum Id<'a> {
+    Service(&'a Name),
+    Check(&'a Name),
+}
+
 /// The sending host's registration with a service ID or a check ID, or else the only one that the user may change.
 pub(super) fn find(
     directory: &Directory,
-    users: &Users,
-    (kind, name): (&str, &Name),
-    user: &Permitted,
-    sender: &Sender<'_>,
+    id: Id<'_>,
+    (user, sender): Author<'_>,
 ) -> Result<Arc<Registration>, Error> {
+    let (kind, users, name) = match id {
+        Id::Service(name) => ("service", &directory.by_client_id, name),
+        Id::Check(name) => ("check", &directory.by_check, name),
+    };
     let host = sender.host.as_deref();
     let candidates =
         || (users.of(name)).filter(|one| sender.may_change(&one.record, &one.instance.address));

@@ -77,6 +77,12 @@ impl Registration {
         }
     }
 
+    /// The form in which it can be stored.
+    pub(super) fn packed(mut self) -> Result<Self, Error> {
+        self.fit_tags();
+        self.settled()
+    }
+
     /// Whether it differs from a stored one only in its time, its revision and its former hosts.
     pub(super) fn repeats(&self, stored: &Self) -> bool {
         let mut same = self.clone().replacing(None);

@@ -17,17 +17,17 @@ use http::request::Parts;
 use parking_lot::Mutex;
 use quorate_proto::v1::agent_probe_result::Outcome;
 use quorate_server_api::forwarded::Upstream;
-use quorate_server_service::{Caller, Permitted};
+use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
 use self::ledger::{CheckKey, Ledger, key_of};
-use super::directory::Users;
+use super::agent::{Admitted, Author, Writer};
 use super::edit::{Edit, not_ttl};
 use super::kept::Call;
 use super::overview::Views;
-use super::ownership::find;
+use super::ownership::{Id, find};
 use super::{ConsulService, Name, Registration};
 use crate::record::CheckStatus;
 use crate::sender::Sender;
@@ -110,109 +110,17 @@ impl Keeper {
         }
     }
 
-    pub(super) fn register(
-        &self,
-        sender: &Sender<'_>,
-        new: Registration,
-        first: States,
-        replaces_checks: bool,
-    ) -> Result<(), Error> {
-        if new.record.agent.is_none() {
-            return Err(not_kept());
-        }
-        let id = new.client_name();
-        let new = Box::new(new.renamed(&id.id));
-        self.write(
-            sender,
-            (
-                id,
-                Edit::Register {
-                    new,
-                    replaces_checks,
-                },
-                first,
-            ),
-        )
-    }
-
-    /// Changes the registration with a client's ID.
-    pub(super) fn change(
-        &self,
-        user: &Permitted,
-        sender: &Sender<'_>,
-        id: &Name,
-        edit: Edit,
-        first: States,
-    ) -> Result<(), Error> {
-        let found = self.find(
-            |ledger| &ledger.directory.by_client_id,
-            ("service", id),
-            user,
-            sender,
-        )?;
-        self.write(sender, (found.name(), edit, first))
-    }
-
-    fn write(&self, sender: &Sender<'_>, write: (Name, Edit, States)) -> Result<(), Error> {
+    fn write(&self, (_, sender): Author<'_>, write: (Name, Edit, States)) -> Result<(), Error> {
         let request = sender.relayed.ok_or_else(not_kept)?;
         self.ledger.lock().write(write, request, Instant::now())?;
         self.wake.notify_one();
         Ok(())
     }
 
-    /// Succeeds without a member. Fails if a member that is up to date does not know the check.
-    pub(super) async fn heartbeat(
-        &self,
-        user: &Permitted,
-        sender: &Sender<'_>,
-        id: &Name,
-        state: CheckState,
-    ) -> Result<(), Error> {
-        let owner = self.owner_of_check(user, sender, id)?;
-        let recorded = self
-            .ledger
-            .lock()
-            .beat(&owner, &id.id, state, Instant::now());
-        let (number, report) = recorded.ok_or_else(not_ttl)?;
-        if self.upstream.connection().is_none() {
-            return Ok(());
-        }
-        let is_in_step = self.is_in_step();
-        match timeout(REPORT_TIMEOUT, self.call(&Call::Report(report.clone()))).await {
-            Ok(Ok(_)) => self.ledger.lock().reported(number, &report),
-            Ok(Err(error)) if is_in_step && error.code() == ErrorCode::NotFound => {
-                self.ledger.lock().forget(&owner);
-                return Err(not_kept());
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    pub(super) fn owner_of_check(
-        &self,
-        user: &Permitted,
-        sender: &Sender<'_>,
-        id: &Name,
-    ) -> Result<Arc<Registration>, Error> {
-        self.find(
-            |ledger| &ledger.directory.by_check,
-            ("check", id),
-            user,
-            sender,
-        )
-    }
-
     /// Only a member knows what an ID means to a client that is a host of its own.
-    fn find(
-        &self,
-        index: impl Fn(&Ledger) -> &Users,
-        id: (&str, &Name),
-        user: &Permitted,
-        sender: &Sender<'_>,
-    ) -> Result<Arc<Registration>, Error> {
-        let ledger = self.ledger.lock();
-        match find(&ledger.directory, index(&ledger), id, user, sender) {
+    fn find(&self, id: Id<'_>, by: Author<'_>) -> Result<Arc<Registration>, Error> {
+        let (_, sender) = by;
+        match find(&self.ledger.lock().directory, id, by) {
             Ok(found) if sender.owns(&found.record, &found.instance.address) => Ok(found),
             Err(error) if sender.node_agent().is_some() => Err(error),
             _ => Err(not_kept()),
@@ -259,6 +167,69 @@ impl Keeper {
             .into_iter()
             .map(|(key, all)| Arc::new(consul.view_of(key, all)));
         views.collect()
+    }
+}
+
+#[tonic::async_trait]
+impl Writer for Keeper {
+    async fn write_registration(&self, by: Author<'_>, admitted: Admitted) -> Result<(), Error> {
+        let new = admitted.new.packed()?;
+        if new.record.agent.is_none() {
+            return Err(not_kept());
+        }
+        let id = new.client_name();
+        let edit = Edit::Register {
+            new: Box::new(new.renamed(&id.id)),
+            replaces_checks: admitted.replaces_checks,
+        };
+        self.write(by, (id, edit, admitted.first))
+    }
+
+    async fn write_edit(&self, by: Author<'_>, id: &Name, edit: Edit) -> Result<(), Error> {
+        let mut owner = self.find(edit.subject(id), by)?;
+        if matches!(edit, Edit::RemoveCheck(_)) {
+            owner = self.find(Id::Service(&owner.name()), by)?;
+        }
+        let first = edit.first_states();
+        self.write(by, (owner.name(), edit, first))
+    }
+
+    /// Succeeds without a member. Fails if a member that is up to date does not know the check.
+    async fn write_beat(&self, by: Author<'_>, id: &Name, state: CheckState) -> Result<(), Error> {
+        let owner = self.find(Id::Check(id), by)?;
+        let recorded = self
+            .ledger
+            .lock()
+            .beat(&owner, &id.id, state, Instant::now());
+        let (number, report) = recorded.ok_or_else(not_ttl)?;
+        if self.upstream.connection().is_none() {
+            return Ok(());
+        }
+        let is_in_step = self.is_in_step();
+        match timeout(REPORT_TIMEOUT, self.call(&Call::Report(report.clone()))).await {
+            Ok(Ok(_)) => self.ledger.lock().reported(number, &report),
+            Ok(Err(error)) if is_in_step && error.code() == ErrorCode::NotFound => {
+                self.ledger.lock().forget(&owner);
+                return Err(not_kept());
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Tells the members that the edge node stops. Without a member, they find that out later.
+    async fn finish(&self, ends_sessions: bool) {
+        let unsent = self.ledger.lock().unsent_writes().len();
+        if unsent > 0 {
+            tracing::warn!(
+                count = unsent,
+                "stopping with Consul changes that no member has; they are lost"
+            );
+        }
+        if self.upstream.connection().is_some() {
+            self.is_leaving.store(true, Ordering::SeqCst);
+            drop(self.call(&Call::Leave { ends_sessions }).await);
+        }
     }
 }
 

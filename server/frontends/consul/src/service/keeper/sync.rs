@@ -4,7 +4,6 @@
 //! reports heartbeats and expiries. A new connection counts as a time away, in which the members may have dropped anything.
 
 use std::collections::HashSet;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes, to_bytes};
@@ -83,21 +82,6 @@ impl Keeper {
                 )
                 .await,
             );
-        }
-    }
-
-    /// Tells the members that the edge node stops. Without a member, they find that out later.
-    pub(in crate::service) async fn leave(&self, ends_sessions: bool) {
-        let unsent = self.ledger.lock().unsent_writes().len();
-        if unsent > 0 {
-            tracing::warn!(
-                count = unsent,
-                "stopping with Consul changes that no member has; they are lost"
-            );
-        }
-        if self.upstream.connection().is_some() {
-            self.is_leaving.store(true, Ordering::SeqCst);
-            drop(self.call(&Call::Leave { ends_sessions }).await);
         }
     }
 
