@@ -166,7 +166,6 @@ impl FrontEnd for Consul {
         };
         self.started = Some(consul.clone());
         let routes = api::routes(consul, datacenter, host);
-        let routes = api::kv::with_service(routes, host.service.clone()).into_axum_router();
         let routes = routes.layer(map_request(move |request: Request| {
             first_use.notify_one();
             std::future::ready(request)

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use quorate_mapping::consul::hash::content_hash;
 use quorate_types::{Error, ErrorCode};
 use serde_json::json;
 
-use super::Api;
 use super::blocking::{Reply, encode, respond, respond_hashed};
 use super::json::{Check, Listed};
 use super::request::{Listing, Query};
@@ -40,9 +39,9 @@ pub(super) fn nameable<'a>(
     registered(query.instances(views), sender, Sender::may_name).into_iter()
 }
 
-pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    let sender = query.sender(&api)?;
-    respond(&api, &query, query.all_services(), &|views| {
+pub(super) async fn services(Listing(query): Listing) -> Reply {
+    let sender = query.sender()?;
+    respond(&query, query.all_services(), &|views| {
         let all = registered(query.instances(views), &sender, Sender::sees);
         let found = query.filtered_by(all, |listed| listed.agent_service())?;
         encode(&BTreeMap::from_iter(
@@ -54,13 +53,9 @@ pub(super) async fn services(State(api): State<Api>, Listing(query): Listing) ->
     .await
 }
 
-pub(super) async fn service(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(id): Path<String>,
-) -> Reply {
-    let sender = query.sender(&api)?;
-    respond_hashed(&api, &query, query.all_services(), &|views| {
+pub(super) async fn service(Listing(query): Listing, Path(id): Path<String>) -> Reply {
+    let sender = query.sender()?;
+    respond_hashed(&query, query.all_services(), &|views| {
         let found = nameable(views, &query, &sender).rfind(|one| one.entry.id() == id);
         let unknown = || {
             Error::new(
@@ -73,15 +68,15 @@ pub(super) async fn service(
         let mut document = json!(service);
         let hash = content_hash(&document);
         document["ContentHash"] = hash.as_str().into();
-        document["Datacenter"] = json!(&*api.datacenter);
+        document["Datacenter"] = json!(&*query.api.datacenter);
         Ok((encode(&document)?, Some(hash)))
     })
     .await
 }
 
-pub(super) async fn checks(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    let sender = query.sender(&api)?;
-    respond(&api, &query, query.all_services(), &|views| {
+pub(super) async fn checks(Listing(query): Listing) -> Reply {
+    let sender = query.sender()?;
+    respond(&query, query.all_services(), &|views| {
         let all = registered(query.entries(views), &sender, Sender::sees).into_iter();
         let all = all.flat_map(Listed::registered_checks);
         let found = query.filtered_by(all, Check::clone)?;

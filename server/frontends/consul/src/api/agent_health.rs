@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::response::{IntoResponse, Response};
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
@@ -11,7 +11,6 @@ use quorate_mapping::consul::folded;
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
 
-use super::Api;
 use super::agent::nameable;
 use super::error::Rejection;
 use super::json::{AgentService, Check, Listed};
@@ -28,46 +27,44 @@ struct Health<'a> {
 }
 
 pub(super) async fn by_id(
-    State(api): State<Api>,
     Listing(query): Listing,
     headers: HeaderMap,
     Path(id): Path<String>,
 ) -> Result<Response, Rejection> {
-    Ok(respond(&api, &query, &headers, query.all_services(), Some(&id)).await?)
+    Ok(respond(&query, &headers, query.all_services(), Some(&id)).await?)
 }
 
 pub(super) async fn by_name(
-    State(api): State<Api>,
     Listing(query): Listing,
     headers: HeaderMap,
     Path(service): Path<String>,
 ) -> Result<Response, Rejection> {
-    Ok(respond(&api, &query, &headers, query.service(&service)?, None).await?)
+    Ok(respond(&query, &headers, query.service(&service)?, None).await?)
 }
 
 /// Reports on the sending host's registrations if it has any, as its own agent would.
 async fn respond(
-    api: &Api,
     query: &Query,
     headers: &HeaderMap,
     subject: Subject,
     id: Option<&str>,
 ) -> Result<Response, Error> {
+    let consul = &query.api.consul;
     let views = match (query.is_anonymous, subject) {
         (true, _) => Default::default(),
         // An edge node has its host's registrations by namespace.
-        (false, Subject::Service(key)) if api.consul.is_edge() => {
-            let mut reader = api.consul.reader(&query.caller, query.all_services())?;
+        (false, Subject::Service(key)) if consul.is_edge() => {
+            let mut reader = consul.reader(&query.caller, query.all_services())?;
             let all = Box::pin(reader.read_from(None)).await?;
             let is_named = |view: &&Arc<ServiceView>| folded(view.key.name()) == folded(key.name());
             all.iter().filter(is_named).cloned().collect()
         }
         (false, subject) => {
-            let mut reader = api.consul.reader(&query.caller, subject)?;
+            let mut reader = consul.reader(&query.caller, subject)?;
             Box::pin(reader.read_from(query.origin.as_deref())).await?
         }
     };
-    let sender = query.sender(api)?;
+    let sender = query.sender()?;
     let all = nameable(&views, query, &sender);
     let mut found = Vec::from_iter(all.filter(|one| id.is_none_or(|id| one.entry.id() == id)));
     let is_own = |one: &Listed<'_>| one.entry.is_from(&sender);

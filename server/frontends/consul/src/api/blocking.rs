@@ -14,7 +14,6 @@ use quorate_types::{Error, ErrorCode, input};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
-use super::Api;
 use super::error::{Rejection, invalid};
 use super::request::Query;
 use crate::service::{Entry, ServiceView, Subject};
@@ -45,17 +44,15 @@ pub(super) fn wait(query: &Query) -> Result<Duration, Error> {
 /// Responds with what `render` makes of the subject, once that differs from what the query's index stands for, or its
 /// wait is over. An incomplete view is waited out too.
 pub(super) async fn respond(
-    api: &Api,
     query: &Query,
     subject: Subject,
     render: &Render<'_, Vec<u8>>,
 ) -> Reply {
-    respond_hashed(api, query, subject, &|views| Ok((render(views)?, None))).await
+    respond_hashed(query, subject, &|views| Ok((render(views)?, None))).await
 }
 
 /// The same for a body that may have a content hash, which the query's `hash` can wait on.
 pub(super) async fn respond_hashed(
-    api: &Api,
     query: &Query,
     subject: Subject,
     render: &Render<'_, (Vec<u8>, Option<String>)>,
@@ -69,7 +66,7 @@ pub(super) async fn respond_hashed(
         let (body, _) = render(&[])?;
         let index = next_index(known, crc32c::crc32c(&body));
         if index == known {
-            drop(timeout_at(deadline, api.consul.stopping()).await);
+            drop(timeout_at(deadline, query.api.consul.stopping()).await);
         }
         return Ok(with_index(index, body, None));
     }
@@ -77,7 +74,8 @@ pub(super) async fn respond_hashed(
         Subject::Service(key) => Some(key.clone()),
         Subject::Namespace(_) => None,
     };
-    let mut reader = api.consul.reader(&query.caller, subject)?;
+    let consul = &query.api.consul;
+    let mut reader = consul.reader(&query.caller, subject)?;
     let mut may_wait = known != 0 || query.get("hash").is_some();
     loop {
         match Box::pin(reader.read_from(query.origin.as_deref())).await {
@@ -92,7 +90,7 @@ pub(super) async fn respond_hashed(
                 let is_known =
                     index == known || (hash.is_some() && hash.as_deref() == query.get("hash"));
                 if !is_known || !may_wait {
-                    let staleness = service.as_ref().and_then(|key| api.consul.staleness(key));
+                    let staleness = service.as_ref().and_then(|key| consul.staleness(key));
                     let mut response = with_index(index, body, staleness);
                     let headers = response.headers_mut();
                     if let Some(hash) = hash.and_then(|hash| hash.parse().ok()) {

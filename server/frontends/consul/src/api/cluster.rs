@@ -38,7 +38,7 @@ fn port_of(server: &str) -> u16 {
     address::split(server).1.parse().unwrap_or_default()
 }
 
-pub(super) async fn agent(State(api): State<Api>, _: Query) -> Json<Value> {
+pub(super) async fn agent(Query { api, .. }: Query) -> Json<Value> {
     let (server, node) = api
         .consul
         .servers_with_nodes()
@@ -73,12 +73,10 @@ pub(super) async fn version(_: Query) -> Json<Value> {
 }
 
 /// Lists the members and the edge nodes.
-pub(super) async fn members(
-    State(api): State<Api>,
-    query: Query,
-) -> Result<Json<Vec<Value>>, Rejection> {
+pub(super) async fn members(query: Query) -> Result<Json<Vec<Value>>, Rejection> {
+    let api = &query.api;
     let is_wan = query.flag("wan")?.unwrap_or_default();
-    let sender = query.sender(&api)?;
+    let sender = query.sender()?;
     let edges = api.consul.edge_nodes(&sender).await;
     let servers = api
         .consul
@@ -88,14 +86,14 @@ pub(super) async fn members(
             if is_wan {
                 node.name = format!("{}.{}", node.name, api.datacenter);
             }
-            member(&api, &node, Some(port_of(&one.address)), one.is_alive)
+            member(api, &node, Some(port_of(&one.address)), one.is_alive)
         });
     let edge = edges.into_iter().filter(|_| !is_wan);
-    let edge = edge.map(|edge| member(&api, &Node::new(&edge.name, &edge.address), None, true));
+    let edge = edge.map(|edge| member(api, &Node::new(&edge.name, &edge.address), None, true));
     Ok(Json(query.filtered_by(servers.chain(edge), Value::clone)?))
 }
 
-pub(super) async fn peers(State(api): State<Api>, _: Query) -> Json<Vec<String>> {
+pub(super) async fn peers(Query { api, .. }: Query) -> Json<Vec<String>> {
     let voters = api
         .consul
         .servers_with_nodes()

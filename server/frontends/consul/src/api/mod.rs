@@ -18,7 +18,7 @@ mod cluster;
 mod dns;
 mod error;
 mod json;
-pub(crate) mod kv;
+mod kv;
 mod left_out;
 mod nodes;
 mod reads;
@@ -35,7 +35,7 @@ use axum::routing::{get, put};
 use http::StatusCode;
 use quorate_server_api::Host;
 use quorate_server_api::http::for_browsers;
-use tonic::service::Routes;
+use quorate_server_service::Service;
 
 use crate::service::{AGENT_PATH, ConsulService};
 
@@ -46,14 +46,16 @@ const WRONG_METHOD: &str =
 #[derive(Clone)]
 struct Api {
     consul: Arc<ConsulService>,
+    service: Service,
     datacenter: Arc<str>,
     node_name: Arc<str>,
 }
 
 /// Also sets the host's `consul_names`.
-pub(crate) fn routes(consul: Arc<ConsulService>, datacenter: &str, host: &Host<'_>) -> Routes {
+pub(crate) fn routes(consul: Arc<ConsulService>, datacenter: &str, host: &Host<'_>) -> Router {
     let api = Api {
         consul,
+        service: host.service.clone(),
         datacenter: datacenter.into(),
         node_name: host.config.name.as_str().into(),
     };
@@ -114,7 +116,7 @@ pub(crate) fn routes(consul: Arc<ConsulService>, datacenter: &str, host: &Host<'
         .with_state(api.clone());
     let router = for_browsers(router, &host.browsers);
     match api.consul.keeper() {
-        Some(_) => router.layer(from_fn_with_state(api, at_edge::relay)).into(),
-        None => router.into(),
+        Some(_) => router.layer(from_fn_with_state(api, at_edge::relay)),
+        None => router,
     }
 }

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use quorate_types::origin::LOCAL;
 use serde_json::{Value, json};
 
-use super::Api;
 use super::blocking::{Render, Reply, encode, respond};
 use super::error::invalid;
 use super::json::{Check, Listed};
@@ -17,29 +16,21 @@ use crate::record::CheckStatus;
 use crate::service::ServiceView;
 
 /// The servers come last in a list, and know most of their nodes.
-pub(super) async fn list(State(api): State<Api>, Listing(query): Listing) -> Reply {
-    respond_with_edges(&api, &query, &|views| {
+pub(super) async fn list(Listing(query): Listing) -> Reply {
+    respond_with_edges(&query, &|views| {
         let named = query.entries(views).map(|one| {
             (
                 (one.entry.node_name().to_lowercase(), one.entry.region()),
                 one,
             )
         });
-        query.encode_filtered(
-            BTreeMap::from_iter(named)
-                .into_values()
-                .map(|one| one.node(&api.datacenter)),
-        )
+        query.encode_filtered(BTreeMap::from_iter(named).into_values().map(Listed::node))
     })
     .await
 }
 
-pub(super) async fn services_by_id(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(node): Path<String>,
-) -> Reply {
-    services(&api, &query, &node, |all| {
+pub(super) async fn services_by_id(Listing(query): Listing, Path(node): Path<String>) -> Reply {
+    services(&query, &node, |all| {
         json!(BTreeMap::from_iter(
             all.iter().map(|one| (one.entry.id(), one.node_service()))
         ))
@@ -47,58 +38,41 @@ pub(super) async fn services_by_id(
     .await
 }
 
-pub(super) async fn service_list(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(node): Path<String>,
-) -> Reply {
-    services(&api, &query, &node, |all| {
+pub(super) async fn service_list(Listing(query): Listing, Path(node): Path<String>) -> Reply {
+    services(&query, &node, |all| {
         json!(Vec::from_iter(all.iter().map(|one| one.node_service())))
     })
     .await
 }
 
 /// `null` for an unknown node.
-async fn services(
-    api: &Api,
-    query: &Query,
-    node: &str,
-    render: fn(&[Listed<'_>]) -> Value,
-) -> Reply {
-    respond_with_edges(api, query, &|views| {
+async fn services(query: &Query, node: &str, render: fn(&[Listed<'_>]) -> Value) -> Reply {
+    respond_with_edges(query, &|views| {
         let all = on_node(query, views, node);
         let instances = all.iter().copied().filter(|one| !one.is_node());
         let services = render(&query.filtered_by(instances, |one| one.node_service())?);
         encode(
             &all.last()
-                .map(|one| json!({"Node": one.node(&api.datacenter), "Services": services})),
+                .map(|one| json!({"Node": one.node(), "Services": services})),
         )
     })
     .await
 }
 
-pub(super) async fn checks(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(node): Path<String>,
-) -> Reply {
-    respond_with_edges(&api, &query, &|views| {
+pub(super) async fn checks(Listing(query): Listing, Path(node): Path<String>) -> Reply {
+    respond_with_edges(&query, &|views| {
         query.encode_filtered(all_checks(on_node(&query, views, &node)))
     })
     .await
 }
 
-pub(super) async fn checks_in_state(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(state): Path<String>,
-) -> Reply {
+pub(super) async fn checks_in_state(Listing(query): Listing, Path(state): Path<String>) -> Reply {
     let wanted = CheckStatus::from_name(&state);
     if wanted.is_none() && state != "any" {
         return Err(invalid("the state must be any, passing, warning or critical").into());
     }
     // Traefik watches this route, so it does not wait for the other members' edge nodes.
-    respond(&api, &query, query.all_services(), &|views| {
+    respond(&query, query.all_services(), &|views| {
         let all = all_checks(query.entries(views));
         query
             .encode_filtered(all.filter(|check| wanted.is_none_or(|wanted| check.status == wanted)))
@@ -107,16 +81,16 @@ pub(super) async fn checks_in_state(
 }
 
 /// Responds from all services, after the edge nodes that are connected when the query begins.
-async fn respond_with_edges(api: &Api, query: &Query, render: &Render<'_, Vec<u8>>) -> Reply {
+async fn respond_with_edges(query: &Query, render: &Render<'_, Vec<u8>>) -> Reply {
     let is_local = query.origin.as_deref().is_none_or(|origin| origin == LOCAL);
     let mut edges = None;
     if is_local && !query.is_anonymous {
-        let sender = query.sender(api)?;
-        edges = Box::pin(api.consul.edge_view(&sender, &query.namespace))
+        let sender = query.sender()?;
+        edges = Box::pin(query.api.consul.edge_view(&sender, &query.namespace))
             .await?
             .map(Arc::new);
     }
-    respond(api, query, query.all_services(), &|views| {
+    respond(query, query.all_services(), &|views| {
         render(&Vec::from_iter(edges.iter().chain(views).cloned()))
     })
     .await

@@ -2,61 +2,42 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::extract::{Path, State};
+use axum::extract::Path;
 
-use super::Api;
 use super::blocking::{Reply, encode, respond};
 use super::json::Listed;
 use super::request::Listing;
 
-pub(super) async fn health(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(service): Path<String>,
-) -> Reply {
+pub(super) async fn health(Listing(query): Listing, Path(service): Path<String>) -> Reply {
     let only_passing = query.flag("passing")?.unwrap_or_default();
-    respond(&api, &query, query.service(&service)?, &|views| {
+    respond(&query, query.service(&service)?, &|views| {
         let found = query
             .instances(views)
             .filter(|one| !only_passing || one.entry.is_passing());
-        query.encode_filtered(found.map(|one| one.health(&api.datacenter)))
+        query.encode_filtered(found.map(Listed::health))
     })
     .await
 }
 
-pub(super) async fn service_checks(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(service): Path<String>,
-) -> Reply {
-    respond(&api, &query, query.service(&service)?, &|views| {
+pub(super) async fn service_checks(Listing(query): Listing, Path(service): Path<String>) -> Reply {
+    respond(&query, query.service(&service)?, &|views| {
         query.encode_filtered(query.instances(views).flat_map(Listed::checks))
     })
     .await
 }
 
-pub(super) async fn catalog(
-    State(api): State<Api>,
-    Listing(query): Listing,
-    Path(service): Path<String>,
-) -> Reply {
-    respond(&api, &query, query.service(&service)?, &|views| {
-        query.encode_filtered(
-            query
-                .instances(views)
-                .map(|one| one.catalog_service(&api.datacenter)),
-        )
+pub(super) async fn catalog(Listing(query): Listing, Path(service): Path<String>) -> Reply {
+    respond(&query, query.service(&service)?, &|views| {
+        query.encode_filtered(query.instances(views).map(Listed::catalog_service))
     })
     .await
 }
 
-pub(super) async fn services(State(api): State<Api>, Listing(mut query): Listing) -> Reply {
+pub(super) async fn services(Listing(mut query): Listing) -> Reply {
     query.ignore("tag");
-    respond(&api, &query, query.all_services(), &|views| {
+    respond(&query, query.all_services(), &|views| {
         let mut services: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-        for one in query.filtered_by(query.instances(views), |one| {
-            one.catalog_service(&api.datacenter)
-        })? {
+        for one in query.filtered_by(query.instances(views), |one| one.catalog_service())? {
             services
                 .entry(one.service)
                 .or_default()

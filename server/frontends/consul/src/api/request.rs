@@ -28,6 +28,7 @@ const SELECTORS: [&str; 2] = ["filter", "node-meta"];
 
 /// A request of a known caller.
 pub(super) struct Query {
+    pub(super) api: Api,
     pub(super) caller: Caller,
     pub(super) namespace: String,
     /// Only in a [`Listing`].
@@ -65,6 +66,7 @@ impl Query {
     async fn read(parts: &Parts, api: &Api, may_be_anonymous: bool) -> Result<Self, Error> {
         let pairs = url::form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
         let mut query = Self {
+            api: api.clone(),
             caller: Caller::default(),
             namespace: String::new(),
             is_anonymous: false,
@@ -125,14 +127,9 @@ impl Query {
             }
             known => query.caller = known?,
         }
-        let is_of_catalog = ["/v1/catalog/", "/v1/health/"]
-            .iter()
-            .any(|it| parts.uri.path().starts_with(it));
+        let is_of_catalog = path.starts_with("/v1/catalog/") || path.starts_with("/v1/health/");
         let is_read = parts.method == http::Method::GET;
-        query.check(
-            api,
-            is_of_catalog || parts.uri.path().starts_with("/v1/agent/"),
-        )?;
+        query.check(is_of_catalog || path.starts_with("/v1/agent/"))?;
         let filter = query
             .get("filter")
             .filter(|_| is_read && !query.is_anonymous);
@@ -144,20 +141,21 @@ impl Query {
         Ok(query)
     }
 
-    pub(super) fn sender(&self, api: &Api) -> Result<Sender<'_>, Error> {
-        match api.consul.keeper().zip(self.relayed.as_ref()) {
+    pub(super) fn sender(&self) -> Result<Sender<'_>, Error> {
+        match self.api.consul.keeper().zip(self.relayed.as_ref()) {
             Some((keeper, relayed)) => keeper.sender(&self.caller, relayed),
-            None => api.consul.sender(&self.caller, &api.node_name),
+            None => self.api.consul.sender(&self.caller, &self.api.node_name),
         }
     }
 
-    fn check(&self, api: &Api, may_select: bool) -> Result<(), Error> {
+    fn check(&self, may_select: bool) -> Result<(), Error> {
         self.service("any")?;
         let mut rejected = UNSUPPORTED
             .iter()
             .chain(SELECTORS.iter().filter(|_| !may_select));
         if let Some(name) = rejected.find(|name| self.get(name).is_some()) {
-            api.consul.count_unserved(&format!("the parameter {name}"));
+            let route = format!("the parameter {name}");
+            self.api.consul.count_unserved(&route);
             return Err(invalid(format!(
                 "the parameter '{name}' is not supported on this route; remove it"
             )));

@@ -19,7 +19,7 @@ impl Query {
     ) -> impl Iterator<Item = Listed<'a>> {
         views
             .iter()
-            .flat_map(|view| listed(view))
+            .flat_map(|view| listed(view, &self.api))
             .filter(move |one| {
                 let has_tag = |tag: &str| {
                     one.entry

@@ -6,13 +6,11 @@ pub(super) mod txn;
 
 use axum::Json;
 use axum::body::Body;
-use axum::extract::State;
 use quorate_proto::log::ConsulTxn;
 use quorate_server_base::service_error::to_error;
 use serde::Deserialize;
 
 use self::objects::{CheckBody, NodeBody, Operations};
-use super::Api;
 use super::body::read;
 use super::error::{Rejection, invalid};
 use super::registration::ServiceDefinition;
@@ -45,15 +43,15 @@ struct Deregistration {
     checkid: Option<String>,
 }
 
-pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -> Reply {
-    let given: Registration = read(&api, body).await?;
+pub(super) async fn register(query: Query, body: Body) -> Reply {
+    let given: Registration = read(&query.api, body).await?;
     if given.checks.len() > MAX_CHECKS {
         return Err(invalid(format!(
             "a registration may have {MAX_CHECKS} checks; remove some"
         ))
         .into());
     }
-    let (mut operations, node) = (Operations::new(&api, &query), given.node.node.clone());
+    let (mut operations, node) = (Operations::new(&query), given.node.node.clone());
     operations.node(
         if given.skipnodeupdate {
             Verb::Ensure
@@ -76,9 +74,9 @@ pub(super) async fn register(State(api): State<Api>, query: Query, body: Body) -
     run(operations).await
 }
 
-pub(super) async fn deregister(State(api): State<Api>, query: Query, body: Body) -> Reply {
-    let given: Deregistration = read(&api, body).await?;
-    let mut operations = Operations::new(&api, &query);
+pub(super) async fn deregister(query: Query, body: Body) -> Reply {
+    let given: Deregistration = read(&query.api, body).await?;
+    let mut operations = Operations::new(&query);
     let node = operations.read_node(given.node)?;
     let name = node.name.clone();
     let object = match (given.serviceid, given.checkid) {

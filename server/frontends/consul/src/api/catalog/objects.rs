@@ -9,7 +9,6 @@ use quorate_types::Error;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::api::Api;
 use crate::api::check::duration;
 use crate::api::error::invalid;
 use crate::api::registration::ServiceDefinition;
@@ -64,17 +63,15 @@ pub(super) struct CheckBody {
 
 /// The operations of one request.
 pub(in crate::api) struct Operations<'a> {
-    pub(super) api: &'a Api,
-    query: &'a Query,
+    pub(super) query: &'a Query,
     /// The namespace, if the body names one.
     namespace: Option<String>,
     pub(super) all: Vec<Operation>,
 }
 
 impl<'a> Operations<'a> {
-    pub(crate) fn new(api: &'a Api, query: &'a Query) -> Self {
+    pub(crate) fn new(query: &'a Query) -> Self {
         Self {
-            api,
             query,
             namespace: None,
             all: Vec::new(),
@@ -86,14 +83,8 @@ impl<'a> Operations<'a> {
         keys: ConsulTxn,
         is_stale: bool,
     ) -> Result<(Outcome, ConsulOutcome), ServiceError> {
-        Box::pin(self.api.consul.transact(
-            &self.query.caller,
-            self.namespace(),
-            &self.all,
-            keys,
-            is_stale,
-        ))
-        .await
+        let (consul, caller) = (&self.query.api.consul, &self.query.caller);
+        Box::pin(consul.transact(caller, self.namespace(), &self.all, keys, is_stale)).await
     }
 
     fn namespace(&self) -> &str {
@@ -130,7 +121,7 @@ impl<'a> Operations<'a> {
     }
 
     pub(super) fn read_node(&mut self, given: NodeBody) -> Result<Node, Error> {
-        named_origin(self.api, given.datacenter.as_deref(), false)?;
+        named_origin(&self.query.api, given.datacenter.as_deref(), false)?;
         self.use_namespace(given.namespace.as_deref())?;
         check_node_meta(&given.nodemeta)?;
         Ok(Node {

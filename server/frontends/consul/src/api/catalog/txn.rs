@@ -34,7 +34,7 @@ enum Item {
 
 impl Operations<'_> {
     pub(crate) fn add(&mut self, item: Value) -> Result<(), Error> {
-        let item: Item = decode(self.api, item)?;
+        let item: Item = decode(&self.query.api, item)?;
         let (Item::Node { verb, .. } | Item::Service { verb, .. } | Item::Check { verb, .. }) =
             &item;
         let (verb, is_cas) = match verb.as_str() {
@@ -58,14 +58,14 @@ impl Operations<'_> {
 
     /// The result of the operation at a position among these, from the registration that has its object.
     pub(crate) async fn result(&self, position: usize, found: Arc<Registration>) -> Option<Value> {
-        let mut view = self.api.consul.view_of_result(&found).await;
+        let mut view = self.query.api.consul.view_of_result(&found).await;
         if found.record.is_node && found.record.external.is_some() {
             // A later operation may have changed it.
             view.entries.first_mut()?.stored_node = Some(found);
         }
-        let one = listed(&view).next()?;
+        let one = listed(&view, &self.query.api).next()?;
         Some(match &self.all[position].object {
-            Object::Node(_) => json!({"Node": one.node(&self.api.datacenter)}),
+            Object::Node(_) => json!({"Node": one.node()}),
             Object::Service { .. } => json!({"Service": one.node_service()}),
             Object::Check { id, .. } => {
                 let check = one

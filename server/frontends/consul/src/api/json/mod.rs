@@ -10,6 +10,7 @@ use serde::{Serialize, Serializer};
 
 pub(super) use self::check::Check;
 use self::node::{Node, NodeWithMeta};
+use super::Api;
 use crate::node::Indexes;
 use crate::record::{CheckStatus, Given, Locality, Metadata, TaggedAddress};
 use crate::service::{Entry, ServiceView};
@@ -19,19 +20,21 @@ use crate::service::{Entry, ServiceView};
 pub(super) struct Listed<'a> {
     pub(super) entry: &'a Entry,
     pub(super) service: &'a str,
+    datacenter: &'a str,
     host: &'a str,
     port: u16,
     weight_unit: u32,
 }
 
 /// The instances of a service.
-pub(super) fn listed(view: &ServiceView) -> impl Iterator<Item = Listed<'_>> {
+pub(super) fn listed<'a>(view: &'a ServiceView, api: &'a Api) -> impl Iterator<Item = Listed<'a>> {
     let weight_unit = consul::weight_unit(view.entries.iter().map(|one| one.instance.weight));
     view.entries.iter().map(move |entry| {
         let (host, port) = entry.instance.address.rsplit_once(':').unwrap_or_default();
         Listed {
             entry,
             service: &view.name,
+            datacenter: &api.datacenter,
             host: host.trim_matches(['[', ']']),
             port: port.parse().unwrap_or_default(),
             weight_unit,
@@ -144,11 +147,11 @@ impl<'a> Listed<'a> {
             .unwrap_or(self.host)
     }
 
-    pub(super) fn health(self, datacenter: &'a str) -> Health<'a> {
+    pub(super) fn health(self) -> Health<'a> {
         let mut checks = self.node_checks();
         checks.extend(self.checks());
         Health {
-            node: self.node(datacenter),
+            node: self.node(),
             service: self.node_service(),
             checks,
         }
@@ -202,8 +205,8 @@ impl<'a> Listed<'a> {
         }
     }
 
-    pub(super) fn catalog_service(self, datacenter: &'a str) -> CatalogService<'a> {
-        let (service, node) = (self.node_service(), self.node(datacenter));
+    pub(super) fn catalog_service(self) -> CatalogService<'a> {
+        let (service, node) = (self.node_service(), self.node());
         CatalogService {
             node: node.node,
             node_meta: node.meta,

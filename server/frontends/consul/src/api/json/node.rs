@@ -38,7 +38,7 @@ impl<'a> Listed<'a> {
         stored.or(self.entry.record.as_ref())?.node.as_deref()
     }
 
-    pub(crate) fn node(self, datacenter: &'a str) -> NodeWithMeta<'a> {
+    pub(crate) fn node(self) -> NodeWithMeta<'a> {
         let known = self.known_node();
         let stored = self
             .entry
@@ -50,7 +50,7 @@ impl<'a> Listed<'a> {
                 id: known.map_or("", |node| &node.id),
                 node: known.map_or(self.host, |node| &node.name),
                 address: known.map_or(self.host, |node| &node.address),
-                datacenter: self.entry.region().unwrap_or(datacenter),
+                datacenter: self.entry.region().unwrap_or(self.datacenter),
                 tagged_addresses: known.map_or(&NO_ENTRIES, |node| &node.tagged_addresses),
             },
             meta: known.map_or(&NO_ENTRIES, |node| &node.meta),

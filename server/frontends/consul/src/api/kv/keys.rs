@@ -1,13 +1,11 @@
 //! The handlers of `/v1/kv`.
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::{Path, Request};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, LOCATION};
 use quorate_proto::log::{ConsulOperation, ConsulReason, ConsulTxn, ConsulVerb as Verb};
-use quorate_server_service::Service;
 use quorate_server_service::consul::Scope;
 use quorate_types::Error;
 
@@ -42,17 +40,14 @@ fn name(path: Option<Path<String>>, is_prefix: bool) -> Result<String, Error> {
     }
 }
 
-pub(super) async fn read(
-    Extension(service): Extension<Service>,
-    Listing(query): Listing,
-    path: Option<Path<String>>,
-) -> Reply {
+pub(super) async fn read(Listing(query): Listing, path: Option<Path<String>>) -> Reply {
     let scope = match (has(&query, "keys"), has(&query, "recurse")) {
         (true, _) => Scope::Names,
         (false, true) => Scope::Tree,
         (false, false) => Scope::Key,
     };
     let (key, options) = (name(path, scope != Scope::Key)?, read_options(&query)?);
+    let service = &query.api.service;
     let found = Box::pin(service.consul_read(&query.caller, &key, scope, options)).await?;
     let response = match (scope, found.items.first()) {
         (Scope::Names, first) if first.is_some() || key.is_empty() => {
@@ -69,12 +64,7 @@ pub(super) async fn read(
     Ok(with_index(response, &found))
 }
 
-pub(super) async fn write(
-    Extension(service): Extension<Service>,
-    query: Query,
-    path: Option<Path<String>>,
-    body: Body,
-) -> Reply {
+pub(super) async fn write(query: Query, path: Option<Path<String>>, body: Body) -> Reply {
     let key = name(path, false)?;
     let verbs = [
         ("cas", Verb::Cas),
@@ -91,14 +81,10 @@ pub(super) async fn write(
         session: session(&query).map(wire::session_id),
         value: read_body(body, MAX_VALUE).await?.into(),
     };
-    run(&service, &query, operation).await
+    run(&query, operation).await
 }
 
-pub(super) async fn delete(
-    Extension(service): Extension<Service>,
-    query: Query,
-    path: Option<Path<String>>,
-) -> Reply {
+pub(super) async fn delete(query: Query, path: Option<Path<String>>) -> Reply {
     at_most_one(&query, &["recurse", "cas"])?;
     let verb = match (has(&query, "recurse"), has(&query, "cas")) {
         (true, _) => Verb::DeleteTree,
@@ -111,7 +97,7 @@ pub(super) async fn delete(
         index: cas(&query)?,
         ..ConsulOperation::default()
     };
-    run(&service, &query, operation).await
+    run(&query, operation).await
 }
 
 fn cas(query: &Query) -> Result<u64, Error> {
@@ -125,12 +111,12 @@ fn session(query: &Query) -> Option<&str> {
     query.get("acquire").or(query.get("release"))
 }
 
-async fn run(service: &Service, query: &Query, operation: ConsulOperation) -> Reply {
+async fn run(query: &Query, operation: ConsulOperation) -> Reply {
     let txn = ConsulTxn {
         operations: vec![operation],
         ..ConsulTxn::default()
     };
-    let outcome = Box::pin(service.consul_txn(&query.caller, txn, false)).await?;
+    let outcome = Box::pin(query.api.service.consul_txn(&query.caller, txn, false)).await?;
     match outcome.failures.first() {
         Some(failure) if failure.reason() == ConsulReason::NoSession => {
             let text = wire::no_session(session(query).unwrap_or_default());

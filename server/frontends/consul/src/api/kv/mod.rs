@@ -9,11 +9,9 @@ mod sessions;
 mod txn;
 mod wire;
 
+use axum::Router;
 use axum::middleware::map_request;
 use axum::routing::{get, put};
-use axum::{Extension, Router};
-use quorate_server_service::Service;
-use tonic::service::Routes;
 
 use crate::api::Api;
 
@@ -30,9 +28,4 @@ pub(super) fn routes() -> Router<Api> {
         .route("/v1/session/info/{id}", get(sessions::info))
         .route("/v1/session/node/{node}", get(sessions::list))
         .route("/v1/session/list", get(sessions::list))
-}
-
-/// Gives the handlers their service.
-pub(crate) fn with_service(routes: Routes, service: Service) -> Routes {
-    routes.into_axum_router().layer(Extension(service)).into()
 }

@@ -1,40 +1,29 @@
 //! The handler of `/v1/txn`.
 
-use axum::Extension;
 use axum::body::Body;
-use axum::extract::State;
 use axum::response::IntoResponse;
 use http::StatusCode;
-use quorate_server_service::Service;
 use quorate_types::ErrorCode;
 
 use super::exchange::{Reply, json, read_body, read_options};
 use super::wire::Transaction;
-use crate::api::Api;
 use crate::api::catalog::txn::Operations;
 use crate::api::error::invalid;
 use crate::api::request::Query;
 use crate::service::Outcome;
 
-pub(super) async fn run(
-    State(api): State<Api>,
-    Extension(service): Extension<Service>,
-    query: Query,
-    body: Body,
-) -> Reply {
-    let is_stale = read_options(&query)?.is_stale;
+pub(super) async fn run(query: Query, body: Body) -> Reply {
+    let (service, is_stale) = (&query.api.service, read_options(&query)?.is_stale);
     let body = read_body(body, service.max_message_bytes()).await?;
     let (mut request, command) = Transaction::parse(&body)?;
-    let mut catalog = Operations::new(&api, &query);
+    let mut catalog = Operations::new(&query);
     for (position, item) in &mut request.others {
         let added = catalog.add(item.take());
         added.map_err(|error| invalid(format!("operation {position}: {}", error.message())))?;
     }
     let (others, keys) = if request.others.is_empty() {
-        (
-            Outcome(Vec::new()),
-            Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?,
-        )
+        let keys = Box::pin(service.consul_txn(&query.caller, command, is_stale)).await?;
+        (Outcome(Vec::new()), keys)
     } else {
         catalog.run(command, is_stale).await?
     };
