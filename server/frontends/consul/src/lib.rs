@@ -83,14 +83,8 @@ impl FrontEnd for Consul {
     }
 
     fn leave(&mut self) -> BoxFuture<'static, ()> {
-        let ends_sessions = self
-            .arguments
-            .consul_leave_ends_sessions
-            .unwrap_or_default();
-        let leaving = self
-            .started
-            .take()
-            .map(|consul| consul.leave(ends_sessions));
+        let ends_sessions = self.arguments.consul_leave_ends_sessions == Some(true);
+        let leaving = self.started.take().map(|it| it.leave(ends_sessions));
         OptionFuture::from(leaving).map(drop).boxed()
     }
 

@@ -88,32 +88,21 @@ pub(crate) struct Agent {
 }
 
 impl From<HostAgent> for Agent {
-    fn from(
-        HostAgent {
-            name,
-            address,
-            source,
-        }: HostAgent,
-    ) -> Self {
+    fn from(agent: HostAgent) -> Self {
         Self {
-            name,
-            address,
-            source,
+            name: agent.name,
+            address: agent.address,
+            source: agent.source,
         }
     }
 }
 
 impl From<&Agent> for HostAgent {
     fn from(agent: &Agent) -> Self {
-        let Agent {
-            name,
-            address,
-            source,
-        } = agent.clone();
         Self {
-            name,
-            address,
-            source,
+            name: agent.name.clone(),
+            address: agent.address.clone(),
+            source: agent.source.clone(),
         }
     }
 }
@@ -254,6 +243,11 @@ impl Record {
 
     pub(crate) fn has_check(&self, id: &str) -> bool {
         self.checks().any(|check| check.id == id)
+    }
+
+    /// Whether it has a check with this ID that the servers run, or that a client reports.
+    pub(crate) fn has_any_check(&self, id: &str) -> bool {
+        self.has_check(id) || self.reported_checks().any(|(own, _)| own == id)
     }
 
     pub(crate) fn has_ttl(&self) -> bool {

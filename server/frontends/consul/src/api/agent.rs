@@ -23,7 +23,7 @@ fn registered<'a, 's>(
     fits: fn(&Sender<'s>, &Record, &str) -> bool,
 ) -> Vec<Listed<'a>> {
     let mut all = Vec::from_iter(all.filter(|one| {
-        (one.entry.record.as_ref())
+        one.record()
             .is_some_and(|record| fits(sender, record, &one.entry.instance.address))
     }));
     all.sort_by_cached_key(|one| one.entry.is_from(sender));

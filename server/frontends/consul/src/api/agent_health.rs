@@ -90,10 +90,7 @@ async fn respond(
 
 fn severity(one: &Listed<'_>) -> (bool, CheckStatus) {
     (
-        one.entry
-            .record
-            .as_ref()
-            .is_some_and(Record::is_in_maintenance),
+        one.record().is_some_and(Record::is_in_maintenance),
         one.entry.overall(),
     )
 }

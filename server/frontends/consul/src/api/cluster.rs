@@ -39,21 +39,14 @@ fn port_of(server: &str) -> u16 {
 }
 
 pub(super) async fn agent(Query { api, .. }: Query) -> Json<Value> {
-    let (server, node) = api
-        .consul
-        .servers_with_nodes()
-        .into_iter()
-        .find(|(one, _)| one.is_self)
-        .unzip();
+    let mut servers = api.consul.servers_with_nodes().into_iter();
+    let (server, node) = servers.find(|(one, _)| one.is_self).unzip();
     let mut node = node
         .or_else(|| api.consul.stored_node(&api.node_name))
         .unwrap_or_default();
     node.name = api.node_name.to_string();
-    node.address = api
-        .consul
-        .host_at(Ipv4Addr::LOCALHOST.into())
-        .await
-        .to_string();
+    let host = api.consul.host_at(Ipv4Addr::LOCALHOST.into()).await;
+    node.address = host.to_string();
     Json(json!({
         "Config": {
             "Datacenter": &*api.datacenter,
@@ -94,27 +87,16 @@ pub(super) async fn members(query: Query) -> Result<Json<Vec<Value>>, Rejection>
 }
 
 pub(super) async fn peers(Query { api, .. }: Query) -> Json<Vec<String>> {
-    let voters = api
-        .consul
-        .servers_with_nodes()
-        .into_iter()
-        .filter(|(one, _)| one.is_voter);
+    let servers = api.consul.servers_with_nodes().into_iter();
+    let voters = servers.filter(|(one, _)| one.is_voter);
     Json(voters.map(|(one, _)| one.address).collect())
 }
 
 pub(super) async fn datacenters(State(api): State<Api>) -> Json<Vec<String>> {
-    let others = api
-        .consul
-        .regions()
-        .1
-        .into_iter()
-        .filter(|it| !it.eq_ignore_ascii_case(&api.datacenter));
-    Json(
-        [api.datacenter.to_string()]
-            .into_iter()
-            .chain(others)
-            .collect(),
-    )
+    let (_, mut all) = api.consul.regions();
+    all.retain(|it| !it.eq_ignore_ascii_case(&api.datacenter));
+    all.insert(0, api.datacenter.to_string());
+    Json(all)
 }
 
 /// Clients only test whether it is empty. It needs no user, so it repeats the address that the client has used.

@@ -92,18 +92,13 @@ fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
 
 /// `document` has no empty values, and its field names are in lower case.
 pub(super) fn check_fields(api: &Api, document: &Value) -> Result<(), Error> {
-    document
-        .as_array()
-        .into_iter()
-        .flatten()
-        .try_for_each(|one| check_fields(api, one))?;
+    if let Value::Array(items) = document {
+        return items.iter().try_for_each(|one| check_fields(api, one));
+    }
     for (name, value) in document.as_object().into_iter().flatten() {
-        match (
-            name.as_str(),
-            FEATURES
-                .iter()
-                .find(|(_, fields)| fields.contains(&name.as_str())),
-        ) {
+        let name = name.as_str();
+        let owner = FEATURES.iter().find(|(_, fields)| fields.contains(&name));
+        match (name, owner) {
             ("service" | "check" | "checks", _) => check_fields(api, value)?,
             ("kind", _) if value == "typical" => {}
             (_, Some((left_out, _))) => return Err(feature(api, left_out, name)),

@@ -74,24 +74,21 @@ async fn commit(consul: &ConsulService, jobs: &[Job]) -> Result<Vec<Result<Plan,
         let directory = consul.directory();
         // All are planned against the same directory, so no two may concern the same instance, or one host's ID.
         let mut claimed = HashSet::new();
-        let planned = jobs.iter().map(
-            |Job {
-                 change, may_skip, ..
-             }| {
-                let plan = change.plan(&directory)?;
-                let mut claims = vec![("instance", change.name.clone(), None)];
-                if let Some(new) = &plan.new {
-                    let host = new.record.host.as_ref().map(|_| new.host().to_owned());
-                    claims.push(("service", new.client_name(), host.clone()));
-                    claims.extend(new.check_names().map(|name| ("check", name, host.clone())));
-                }
-                if claims.iter().any(|claim| claimed.contains(claim)) {
-                    return Err(outdated());
-                }
-                claimed.extend(claims);
-                Ok((change.replacement(&directory, &plan, *may_skip), plan))
-            },
-        );
+        let planned = jobs.iter().map(|job| {
+            let change = &job.change;
+            let plan = change.plan(&directory)?;
+            let mut claims = vec![("instance", change.name.clone(), None)];
+            if let Some(new) = &plan.new {
+                let host = new.record.host.as_ref().map(|_| new.host().to_owned());
+                claims.push(("service", new.client_name(), host.clone()));
+                claims.extend(new.check_names().map(|name| ("check", name, host.clone())));
+            }
+            if claims.iter().any(|claim| claimed.contains(claim)) {
+                return Err(outdated());
+            }
+            claimed.extend(claims);
+            Ok((change.replacement(&directory, &plan, job.may_skip), plan))
+        });
         (directory.catalog.clone(), planned.collect())
     };
     consul.server.replace_persistent(plan).await

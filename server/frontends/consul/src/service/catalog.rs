@@ -136,7 +136,7 @@ impl ConsulService {
         }
         for change in changes {
             let _turn = self.instance_turns.first(&change.name).await;
-            let current = self.directory().by_id.get(&change.name).cloned();
+            let current = self.current(&change.name);
             if let Some(gone) = change
                 .old
                 .filter(|old| current.is_none_or(|new| new.service != old.service))

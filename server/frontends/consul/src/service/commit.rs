@@ -87,6 +87,15 @@ impl ConsulService {
         Ok(())
     }
 
+    /// A change that no client has asked for.
+    pub(super) async fn change_as_server(
+        &self,
+        one: Arc<Registration>,
+        edit: Edit,
+    ) -> Result<(), Error> {
+        Box::pin(self.change(Change::of(one, &self.server, edit))).await
+    }
+
     /// Removes a registration. One that has the same ID remembers its host, whose late requests would else apply to it.
     pub(super) async fn remove(
         &self,

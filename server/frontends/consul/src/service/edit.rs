@@ -134,13 +134,7 @@ impl Edit {
             }
             Self::NodeFailures(nodes, failures) => {
                 let is_due = old.is_some_and(|old| {
-                    old.record.node_failures != *failures
-                        && *nodes
-                            == directory.nodes.of(
-                                &name.namespace,
-                                &old.record,
-                                &old.instance.address,
-                            )
+                    old.record.node_failures != *failures && *nodes == directory.nodes.over(old)
                 });
                 if !is_due {
                     return Ok(old.cloned());

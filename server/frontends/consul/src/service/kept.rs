@@ -142,15 +142,12 @@ impl ConsulService {
             reads.push(async move {
                 let definition = BASE64.encode(kept.definition().encode_to_vec());
                 let seal = BASE64.encode(self.server.seal(&owner, definition.as_bytes()));
-                let states = self.live_states(&kept).await;
-                (
-                    Receipt {
-                        definition,
-                        owner,
-                        seal,
-                    },
-                    states.0,
-                )
+                let receipt = Receipt {
+                    definition,
+                    owner,
+                    seal,
+                };
+                (receipt, self.live_states(&kept).await.0)
             });
         }
         let kept = stream::iter(reads).buffered(CONCURRENCY).collect().await;
@@ -163,24 +160,15 @@ impl ConsulService {
 
     /// The states in a registration's live instance; none without one.
     pub(super) async fn live_states(&self, registration: &Registration) -> States {
-        let live = self
-            .server
-            .instance(&registration.service, &registration.instance.id)
-            .await;
-        States::of(
-            live.filter(|live| registration.rival_in(live).is_none())
-                .as_ref(),
-        )
+        let live = self.live_instance(registration).await;
+        let own = live.filter(|live| registration.rival_in(live).is_none());
+        States::of(own.as_ref())
     }
 
     /// Registers again what the host lacks, with the rights that its user has now.
     async fn restore(&self, agent: &Agent, receipt: &Receipt) -> Result<(), Error> {
-        let Receipt {
-            definition,
-            owner,
-            seal,
-        } = receipt;
-        let seal = BASE64.decode(seal).unwrap_or_default();
+        let (definition, owner) = (&receipt.definition, &receipt.owner);
+        let seal = BASE64.decode(&receipt.seal).unwrap_or_default();
         let is_sealed = self.server.is_sealed(owner, definition.as_bytes(), &seal);
         let Some(new) = receipt
             .registration()

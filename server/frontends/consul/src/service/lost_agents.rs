@@ -17,7 +17,6 @@ use quorate_server_service::is_same_host;
 use quorate_types::Error;
 use tokio::time::{Instant, sleep};
 
-use super::commit::Change;
 use super::edit::{Edit, Presence};
 use super::{ConsulService, Name, Registration};
 use crate::node::AGENT_CHECK;
@@ -122,7 +121,7 @@ impl ConsulService {
     /// The next round corrects a change that fails.
     pub(super) async fn set_presence(&self, registration: Arc<Registration>, presence: Presence) {
         let edit = Edit::AgentPresence(Arc::clone(&registration), presence);
-        drop(Box::pin(self.change(Change::of(registration, &self.server, edit))).await);
+        drop(self.change_as_server(registration, edit).await);
     }
 
     /// Runs one round. The next repeats a change that fails.

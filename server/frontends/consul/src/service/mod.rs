@@ -55,6 +55,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use quorate_proto::v1;
 use quorate_server_base::failure::Failure;
 use quorate_server_base::turns::Turns;
 use quorate_server_catalog::links;
@@ -97,7 +98,9 @@ pub(crate) struct ConsulService {
     directory: Mutex<Directory>,
     journal: Journal,
     overviews: Overviews,
-    servers: servers::Servers,
+    /// The ID and the metadata from this member's flags.
+    own_node: Node,
+    recent_servers: servers::Recent,
     spellings: spellings::Listed,
     /// Orders the passes that copy the health of nodes to their instances.
     node_turn: tokio::sync::Mutex<()>,
@@ -230,7 +233,8 @@ impl ConsulService {
             directory: Mutex::default(),
             journal,
             overviews: Overviews::default(),
-            servers: servers::Servers::new(settings.node),
+            own_node: settings.node,
+            recent_servers: Mutex::default(),
             saved_beats: SavedBeats::new(settings.heartbeats),
             reconnect_timeout: settings.reconnect_timeout,
             keeper,
@@ -245,6 +249,16 @@ impl ConsulService {
             last_beats: Mutex::default(),
             last_contact: Mutex::default(),
         })
+    }
+
+    /// The registration with an instance's ID, including a change that is held.
+    fn current(&self, name: &Name) -> Option<Arc<Registration>> {
+        self.directory().by_id.get(name).cloned()
+    }
+
+    /// The live instance with a registration's ID, which may be another host's.
+    async fn live_instance(&self, one: &Registration) -> Option<v1::Instance> {
+        self.server.instance(&one.service, &one.instance.id).await
     }
 
     /// The directory, up to date with this member's catalog.

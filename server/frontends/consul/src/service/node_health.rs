@@ -10,7 +10,6 @@ use quorate_mapping::invalid;
 use quorate_types::{Error, ErrorCode};
 use tokio::time::{Instant, sleep};
 
-use super::commit::Change;
 use super::edit::Edit;
 use super::{ConsulService, Name, NewCheck, Registration};
 use crate::record::CheckStatus;
@@ -127,11 +126,7 @@ impl ConsulService {
                     .values()
                     .filter(|one| !one.record.node_failures.is_empty())
                 {
-                    for node in directory.nodes.of(
-                        one.service.namespace(),
-                        &one.record,
-                        &one.instance.address,
-                    ) {
+                    for node in directory.nodes.over(one) {
                         failing.remove(&node.name());
                     }
                 }
@@ -145,12 +140,8 @@ impl ConsulService {
                 let known = before.get(&node.name()).filter(|(known, _)| *known == node);
                 let since = known.map_or_else(Instant::now, |(_, since)| *since);
                 if since.elapsed() >= ABANDONED_AFTER {
-                    let reap = Change::of(
-                        Arc::clone(&node),
-                        &self.server,
-                        Edit::Reap(Arc::clone(&node)),
-                    );
-                    drop(Box::pin(self.change(reap)).await);
+                    let reap = Edit::Reap(Arc::clone(&node));
+                    drop(self.change_as_server(Arc::clone(&node), reap).await);
                 }
                 abandoned.insert(node.name(), (node, since));
             }
@@ -162,18 +153,13 @@ impl ConsulService {
         &self,
         one: &Registration,
     ) -> Option<BTreeMap<String, CheckStatus>> {
-        let mut all = BTreeMap::from_iter(
-            one.record
-                .reported_checks()
-                .map(|(id, check)| (id.clone(), check.status)),
-        );
+        let reported = one.record.reported_checks();
+        let mut all = BTreeMap::from_iter(reported.map(|(id, check)| (id.clone(), check.status)));
         if one.record.check.is_some() {
             let states = self.states(one).await?;
-            all.extend(
-                one.record
-                    .checks()
-                    .map(|check| (check.id.clone(), states.status(&check.id))),
-            );
+            for check in one.record.checks() {
+                all.insert(check.id.clone(), states.status(&check.id));
+            }
         }
         Some(all)
     }
@@ -189,10 +175,7 @@ impl ConsulService {
 
     /// The failing checks of a registration's nodes, which a new registration starts with.
     pub(super) async fn node_failures(&self, one: &Registration) -> Failures {
-        let nodes =
-            self.directory()
-                .nodes
-                .of(one.service.namespace(), &one.record, &one.instance.address);
+        let nodes = self.directory().nodes.over(one);
         let mut all = Failures::new();
         for node in nodes {
             all.extend(self.failures(&node).await.unwrap_or_default());
@@ -235,15 +218,15 @@ impl ConsulService {
         let mut result = Ok(());
         for one in candidates {
             tokio::task::consume_budget().await;
-            let own = nodes.of(one.service.namespace(), &one.record, &one.instance.address);
+            let own = nodes.over(&one);
             let known: Option<Vec<Failures>> = own
                 .iter()
                 .filter_map(|node| failing.get(&node.name()).cloned())
                 .collect();
             let wanted = known.map(|all| Failures::from_iter(all.into_iter().flatten()));
             if let Some(wanted) = wanted.filter(|wanted| *wanted != one.record.node_failures) {
-                let change = Change::of(one, &self.server, Edit::NodeFailures(own, wanted));
-                result = result.and(Box::pin(self.change(change)).await);
+                let edit = Edit::NodeFailures(own, wanted);
+                result = result.and(self.change_as_server(one, edit).await);
             }
         }
         result

@@ -51,6 +51,11 @@ impl Nodes {
         }
     }
 
+    /// The stored nodes that apply to a registration.
+    pub(super) fn over(&self, one: &Registration) -> Vec<Arc<Registration>> {
+        self.of(one.service.namespace(), &one.record, &one.instance.address)
+    }
+
     /// The stored nodes that apply to the instance with this record and address.
     pub(super) fn of(
         &self,

@@ -153,7 +153,7 @@ impl ConsulService {
         let age = Duration::from_millis(now_ms().abs_diff(one.record.changed_at_ms));
         let started = Instant::now();
         loop {
-            let live = self.server.instance(&one.service, &one.instance.id).await;
+            let live = self.live_instance(one).await;
             let is_published = one.is_published(live.as_ref());
             let is_alive = self.states(one).await.is_none_or(|states| {
                 (one.record.checks()).any(|check| states.status(&check.id) != CheckStatus::Critical)
@@ -172,7 +172,7 @@ impl ConsulService {
 
     /// `None` while this member cannot know.
     pub(super) async fn states(&self, one: &Registration) -> Option<States> {
-        let live = self.server.instance(&one.service, &one.instance.id).await;
+        let live = self.live_instance(one).await;
         let is_known = matches!(self.server.revision(&one.service).await, Ok(Some(_)));
         is_known.then(|| States::of(live.as_ref()))
     }
@@ -180,7 +180,7 @@ impl ConsulService {
     /// Whether the live instance with a registration's ID is another host's, and must stay. Without a quorum, that is
     /// the only sign of a registration through another member.
     pub(super) async fn is_taken(&self, one: &Registration) -> bool {
-        let live = self.server.instance(&one.service, &one.instance.id).await;
+        let live = self.live_instance(one).await;
         let rival = live.and_then(|live| one.rival_in(&live));
         rival.is_some_and(|rival| rival.record.check.is_some() || !rival.may_have_moved(one))
     }

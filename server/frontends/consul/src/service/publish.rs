@@ -29,7 +29,7 @@ impl ConsulService {
     ) {
         self.renew(user, name).await;
         let _turn = self.live_turns.first(name).await;
-        let current = self.directory().by_id.get(name).cloned();
+        let current = self.current(name);
         if let Some(one) = current.filter(|one| one.record.check.is_some()) {
             let mut states = first.clone();
             if !is_new {
@@ -98,7 +98,7 @@ impl ConsulService {
         let name = one.name();
         let _turn = self.live_turns.first(&name).await;
         // A heartbeat must not bring back what a change has just removed.
-        let current = self.directory().by_id.get(&name).cloned();
+        let current = self.current(&name);
         let one = current.filter(|one| one.record.has_check(check));
         let one = one.ok_or_else(|| unknown("check", &Name::new(&name.namespace, check)))?;
         let is_shared = one.record.is_monitored();

@@ -226,17 +226,15 @@ impl Registration {
             Some(agent) => Some(agent.source.clone()),
             None => self.record.host.clone(),
         };
-        match host {
-            Some(host) if self.record.shares_id => Name::new(
-                self.service.namespace(),
-                &format!("{}\0{host}\0{}", self.client_name().id, self.service),
-            ),
-            Some(host) => Name::new(
-                self.service.namespace(),
-                &format!("{}\0{host}", self.client_name().id),
-            ),
-            None => self.name(),
-        }
+        let Some(host) = host else {
+            return self.name();
+        };
+        let mut name = self.client_name();
+        name.id = match self.record.shares_id {
+            true => format!("{}\0{host}\0{}", name.id, self.service),
+            false => format!("{}\0{host}", name.id),
+        };
+        name
     }
 
     /// Gives its instance another ID. Its clients keep theirs.

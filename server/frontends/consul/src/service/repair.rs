@@ -97,7 +97,7 @@ impl ConsulService {
         let Some((states, _)) = self.last_states(one) else {
             return false;
         };
-        match self.server.instance(&one.service, &one.instance.id).await {
+        match self.live_instance(one).await {
             None => self.states(one).await.is_some(),
             Some(live) if one.rival_in(&live).is_some() => true,
             Some(live) => {

@@ -49,6 +49,7 @@ struct Saved {
     ends_at_ms: u64,
 }
 
+#[derive(Default)]
 pub(super) struct SavedBeats {
     directory: PathBuf,
     /// By instance and check ID.
@@ -76,10 +77,7 @@ impl SavedBeats {
     pub(super) fn new(directory: PathBuf) -> Self {
         Self {
             directory,
-            all: Mutex::default(),
-            is_changed: AtomicBool::new(false),
-            status_changed: Notify::new(),
-            has_failed: tokio::sync::Mutex::default(),
+            ..Self::default()
         }
     }
 
@@ -197,7 +195,7 @@ impl ConsulService {
     async fn review_beats(&self, all: Vec<Saved>, restores: bool) {
         for saved in all {
             tokio::task::consume_budget().await;
-            let found = self.directory().by_id.get(&saved.key().0).cloned();
+            let found = self.current(&saved.key().0);
             let found = found.filter(|found| found.host() == saved.host && !saved.left().is_zero());
             let Some((ttl, found)) =
                 found.and_then(|found| Some((found.ttl_of(&saved.check)?, found)))

@@ -9,7 +9,6 @@ use quorate_mapping::consul::{NODES, SERVERS};
 use quorate_server_service::consul::Server;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey};
 
-use super::commit::Change;
 use super::edit::Edit;
 use super::{ConsulService, Name, Object, Operation, Registration, ServiceView, Verb};
 use crate::node::{AGENT_CHECK, External, Node, VERSION};
@@ -20,20 +19,8 @@ use crate::status::States;
 /// Blocked queries poll the list, so they share it for this long.
 const MAX_AGE: Duration = Duration::from_millis(200);
 
-pub(super) struct Servers {
-    /// The ID and the metadata from this member's flags.
-    settings: Node,
-    recent: Mutex<Option<(Instant, Arc<[Server]>)>>,
-}
-
-impl Servers {
-    pub(super) fn new(settings: Node) -> Self {
-        Self {
-            settings,
-            recent: Mutex::default(),
-        }
-    }
-}
+/// The last list, with the time when it was made.
+pub(super) type Recent = Mutex<Option<(Instant, Arc<[Server]>)>>;
 
 impl ConsulService {
     /// The name of an edge node's node, as its registrations have it.
@@ -60,12 +47,8 @@ impl ConsulService {
         namespace: &str,
     ) -> Result<Option<ServiceView>, Error> {
         let key = ServiceKey::new(namespace, NODES)?;
-        if self
-            .service
-            .permit(sender.caller)?
-            .require(&key, Discover)
-            .is_err()
-        {
+        let user = self.service.permit(sender.caller)?;
+        if user.require(&key, Discover).is_err() {
             return Ok(None);
         }
         let mut all = Vec::new();
@@ -81,39 +64,29 @@ impl ConsulService {
 
     pub(crate) fn servers_with_nodes(&self) -> Vec<(Server, Node)> {
         let with_node = |one: &Server| {
-            (
-                one.clone(),
-                self.stored_node(&one.name)
-                    .unwrap_or_else(|| self.server_node(one)),
-            )
+            let stored = self.stored_node(&one.name);
+            (one.clone(), stored.unwrap_or_else(|| self.server_node(one)))
         };
         self.servers().iter().map(with_node).collect()
     }
 
     /// The stored node with this name in the default namespace.
     pub(crate) fn stored_node(&self, name: &str) -> Option<Node> {
-        Some(
-            self.directory()
-                .nodes
-                .named(DEFAULT_NAMESPACE, name)?
-                .node(),
-        )
+        let directory = self.directory();
+        Some(directory.nodes.named(DEFAULT_NAMESPACE, name)?.node())
     }
 
     pub(super) fn servers(&self) -> Arc<[Server]> {
-        let mut recent = self.servers.recent.lock();
+        let mut recent = self.recent_servers.lock();
         recent.take_if(|(at, all)| at.elapsed() > MAX_AGE || all.is_empty());
-        Arc::clone(
-            &recent
-                .get_or_insert_with(|| (Instant::now(), self.server.consul_servers().into()))
-                .1,
-        )
+        let list = || (Instant::now(), self.server.consul_servers().into());
+        Arc::clone(&recent.get_or_insert_with(list).1)
     }
 
     fn server_node(&self, one: &Server) -> Node {
         let host = host_of(&one.address);
         let mut node = if one.is_self {
-            self.servers.settings.clone()
+            self.own_node.clone()
         } else {
             Node::default()
         };
@@ -195,7 +168,7 @@ impl ConsulService {
     /// Stores this member's node if it has settings, which the others cannot know. Removes the nodes of former members.
     pub(super) async fn store_servers(&self) -> Result<(), Error> {
         let nodes = Arc::clone(&self.directory().nodes);
-        let has_settings = self.servers.settings != Node::default();
+        let has_settings = self.own_node != Node::default();
         let stored = Vec::from_iter(nodes.by_name.all().filter(|one| one.is_on_server()));
         if stored.is_empty() && !has_settings {
             return Ok(());
@@ -207,7 +180,7 @@ impl ConsulService {
                 .iter()
                 .any(|server| server.name == name && (has_settings || !server.is_self))
             {
-                Box::pin(self.change(Change::of(Arc::clone(one), &self.server, Edit::Deregister)))
+                self.change_as_server(Arc::clone(one), Edit::Deregister)
                     .await?;
             }
         }

@@ -37,10 +37,7 @@ impl ConsulService {
                 let on_node = directory
                     .by_node
                     .of(&Name::of_node(namespace, &session.node));
-                let on_node = on_node.filter(|one| {
-                    one.record.has_check(id)
-                        || one.record.reported_checks().any(|(own, _)| own == id)
-                });
+                let on_node = on_node.filter(|one| one.record.has_any_check(id));
                 own.chain(on_node)
                     .find(|one| user.require(&one.service, Discover).is_ok())
                     .map(Arc::clone)
@@ -63,11 +60,7 @@ impl ConsulService {
 
     /// False while this member cannot know.
     async fn has_failed(&self, check: &ConsulSessionCheck) -> bool {
-        let owner = self
-            .directory()
-            .by_id
-            .get(&Name::new(&check.namespace, &check.instance))
-            .cloned();
+        let owner = self.current(&Name::new(&check.namespace, &check.instance));
         let Some(owner) = owner else { return true };
         let statuses = self.statuses(&owner).await;
         statuses.is_some_and(|all| {

@@ -52,15 +52,11 @@ pub(super) async fn register(query: Query, body: Body) -> Reply {
         .into());
     }
     let (mut operations, node) = (Operations::new(&query), given.node.node.clone());
-    operations.node(
-        if given.skipnodeupdate {
-            Verb::Ensure
-        } else {
-            Verb::Set
-        },
-        false,
-        given.node,
-    )?;
+    let verb = match given.skipnodeupdate {
+        true => Verb::Ensure,
+        false => Verb::Set,
+    };
+    operations.node(verb, false, given.node)?;
     if let Some(service) = given.service {
         operations.service(Verb::Set, false, &node, service)?;
     }

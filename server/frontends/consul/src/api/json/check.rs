@@ -64,14 +64,10 @@ impl<'a> Listed<'a> {
     pub(crate) fn registered_checks(self) -> Vec<Check<'a>> {
         let states = &self.entry.states;
         let state = |id: &str| {
-            (
-                states.status(id),
-                states.0.get(id).map_or("", |it| it.output.as_str()),
-            )
+            let output = states.0.get(id).map_or("", |it| it.output.as_str());
+            (states.status(id), output)
         };
-        self.entry
-            .record
-            .as_ref()
+        self.record()
             .map(|record| checks_of(record, &self.own_blank(), state))
             .unwrap_or_default()
     }
@@ -80,31 +76,26 @@ impl<'a> Listed<'a> {
     /// run none for it.
     pub(crate) fn checks(self) -> Vec<Check<'a>> {
         let (entry, mut checks) = (self.entry, self.registered_checks());
-        let is_unchecked = entry
-            .record
-            .as_ref()
-            .is_none_or(|record| record.check.is_none());
+        let is_unchecked = self.record().is_none_or(|record| record.check.is_none());
         if is_unchecked
             && !self.is_node()
             && (entry.external().is_none() || entry.status != CheckStatus::Passing)
         {
             let check_id = ["service:", entry.id()].concat().into();
-            checks.insert(
-                0,
-                Check {
-                    check_id,
-                    name: "Instance status",
-                    status: entry.status,
-                    ..self.own_blank()
-                },
-            );
+            let check = Check {
+                check_id,
+                name: "Instance status",
+                status: entry.status,
+                ..self.own_blank()
+            };
+            checks.insert(0, check);
         }
         checks
     }
 
     /// The checks of the instance's node. Those that the servers run have no output here.
     pub(crate) fn node_checks(self) -> Vec<Check<'a>> {
-        let (record, blank) = (self.entry.record.as_ref(), self.blank());
+        let (record, blank) = (self.record(), self.blank());
         let status = |id: &str| {
             record
                 .and_then(|it| it.node_failures.get(id).copied())
@@ -118,19 +109,17 @@ impl<'a> Listed<'a> {
             .and_then(|it| it.node.as_ref())
             .is_some_and(|node| node.is_server);
         if is_on_server || self.entry.external().is_none() {
-            all.insert(
-                0,
-                Check {
-                    check_id: AGENT_CHECK.into(),
-                    name: "Serf Health Status",
-                    status: if self.is_agent_lost() {
-                        CheckStatus::Critical
-                    } else {
-                        status(AGENT_CHECK)
-                    },
-                    ..blank
+            let agent = Check {
+                check_id: AGENT_CHECK.into(),
+                name: "Serf Health Status",
+                status: if self.is_agent_lost() {
+                    CheckStatus::Critical
+                } else {
+                    status(AGENT_CHECK)
                 },
-            );
+                ..blank
+            };
+            all.insert(0, agent);
         }
         // A copy from another region comes without its node.
         for (id, status) in record.into_iter().flat_map(|it| &it.node_failures) {

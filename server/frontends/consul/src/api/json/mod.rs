@@ -12,7 +12,7 @@ pub(super) use self::check::Check;
 use self::node::{Node, NodeWithMeta};
 use super::Api;
 use crate::node::Indexes;
-use crate::record::{CheckStatus, Given, Locality, Metadata, TaggedAddress};
+use crate::record::{CheckStatus, Given, Locality, Metadata, Record, TaggedAddress};
 use crate::service::{Entry, ServiceView};
 
 /// An instance or a stored node, with what its documents need to know of its service.
@@ -130,15 +130,16 @@ impl<'a> Listed<'a> {
         self.service == NODES
     }
 
+    pub(super) fn record(self) -> Option<&'a Record> {
+        self.entry.record.as_ref()
+    }
+
     pub(super) fn is_agent_lost(self) -> bool {
-        self.entry
-            .record
-            .as_ref()
-            .is_some_and(|record| record.is_agent_lost)
+        self.record().is_some_and(|record| record.is_agent_lost)
     }
 
     fn given(self) -> Option<&'a Given> {
-        self.entry.record.as_ref().map(|record| &record.given)
+        self.record().map(|record| &record.given)
     }
 
     fn address(self) -> &'a str {
@@ -236,7 +237,7 @@ impl<'a> Listed<'a> {
 
     /// The weight for the current status is the one after overrides.
     fn weights(self) -> Weights {
-        let (current, record) = (self.entry.instance.weight, self.entry.record.as_ref());
+        let (current, record) = (self.entry.instance.weight, self.record());
         let stored = record.map_or([current; 2], |record| record.weights.map(u32::from));
         let large = self.given().and_then(|given| given.weights);
         let mut weights = large.map_or(stored, |all| {

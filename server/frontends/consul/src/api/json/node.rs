@@ -35,7 +35,7 @@ impl<'a> Listed<'a> {
     /// `None` if the node is only the host in the instance's address.
     pub(crate) fn known_node(self) -> Option<&'a node::Node> {
         let stored = self.entry.stored_node.as_ref().map(|one| &one.record);
-        stored.or(self.entry.record.as_ref())?.node.as_deref()
+        stored.or(self.record())?.node.as_deref()
     }
 
     pub(crate) fn node(self) -> NodeWithMeta<'a> {

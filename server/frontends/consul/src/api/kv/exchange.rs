@@ -48,7 +48,6 @@ impl From<Invalid> for Failure {
 
 impl From<ServiceError> for Failure {
     fn from(error: ServiceError) -> Self {
-        let converted = to_error(&error);
         match error.kind() {
             Kind::TooLarge => over_limit(&format!(
                 "the request exceeds the server's --max-request-size; split it {TOO_LARGE}"
@@ -58,7 +57,7 @@ impl From<ServiceError> for Failure {
                 let why = "the credentials are missing or no longer valid; set the Consul token to USER:PASSWORD";
                 Error::new(ErrorCode::Unauthenticated, why).into()
             }
-            _ => converted.into(),
+            _ => to_error(&error).into(),
         }
     }
 }

@@ -21,13 +21,9 @@ pub(super) async fn redirect(request: Request) -> Result<Request, impl IntoRespo
     let Some(mut location) = wire::cleaned(request.uri().path()) else {
         return Ok(request);
     };
-    location.extend(
-        request
-            .uri()
-            .query()
-            .into_iter()
-            .flat_map(|query| ["?", query]),
-    );
+    if let Some(query) = request.uri().query() {
+        location.extend(["?", query]);
+    }
     Err((StatusCode::MOVED_PERMANENTLY, [(LOCATION, location)]))
 }
 

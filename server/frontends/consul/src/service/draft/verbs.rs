@@ -160,9 +160,7 @@ impl Draft<'_> {
     }
 
     fn owner_of_check(&self, node: &str, id: &str) -> Version {
-        self.find(node, |one| {
-            one.record.has_check(id) || one.record.reported_checks().any(|(own, _)| own == id)
-        })
+        self.find(node, |one| one.record.has_any_check(id))
     }
 
     fn set_node(&mut self, given: &Node) -> Result<Arc<Registration>, Error> {
