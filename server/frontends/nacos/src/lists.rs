@@ -97,14 +97,9 @@ impl Api {
         }
         Ok(list)
     }
-
-    /// This region's instances that no override hides, even if the view is incomplete. Check the caller's right first.
-    pub(crate) async fn registered(&self, key: &ServiceKey) -> Result<Vec<Instance>, Error> {
-        instances(Box::pin(self.server.select(key, origin::selector(origin::LOCAL))).await?)
-    }
 }
 
-fn instances(snapshot: Option<v1::ServiceSnapshot>) -> Result<Vec<Instance>, Error> {
+pub(crate) fn instances(snapshot: Option<v1::ServiceSnapshot>) -> Result<Vec<Instance>, Error> {
     let all = snapshot.unwrap_or_default().instances.into_iter();
     all.map(|one| convert::instance(Some(one))).collect()
 }

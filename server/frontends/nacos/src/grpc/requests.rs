@@ -237,13 +237,14 @@ impl Server {
         }
         let (service, kind) = (name.key()?, fields.kind.unwrap_or_default());
         user.require(&service, Register)?;
+        let naming = api.naming(caller, &service);
         let hosts = match (&*kind.to_ascii_lowercase(), fields.instance) {
             ("registerinstance", Some(host)) if class == "PersistentInstanceRequest" => {
-                Box::pin(api.register(caller, &service, host, Kind::Persistent)).await?;
+                Box::pin(naming.register(host, Kind::Persistent)).await?;
                 return Ok(Members::default().with("type", kind));
             }
             ("deregisterinstance", Some(host)) if class == "PersistentInstanceRequest" => {
-                Box::pin(api.deregister(caller, &service, &host, Kind::Persistent)).await?;
+                Box::pin(naming.deregister(&host, Kind::Persistent)).await?;
                 return Ok(Members::default().with("type", kind));
             }
             ("registerinstance", Some(host)) => vec![host],

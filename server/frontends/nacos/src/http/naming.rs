@@ -81,32 +81,33 @@ pub(super) async fn route(
         }
         ("PUT", ["instance", "beat"]) => return Box::pin(beat(api, request)).await,
         ("POST", ["instance"]) if request.flag(&["heartBeat"])? == Some(true) => {
+            let (service, mut host) = (name.key()?, host(request)?);
             if api
-                .beat(caller, &name.key()?, &mut host(request)?)
+                .naming(caller, &service)
+                .beat(&mut host)
                 .await?
                 .is_none()
             {
-                return Ok((
-                    JSON,
-                    envelope(INSTANCE_NOT_FOUND, "instance not found", "null"),
-                )
-                    .into_response());
+                let body = envelope(INSTANCE_NOT_FOUND, "instance not found", "null");
+                return Ok((JSON, body).into_response());
             }
         }
-        ("POST", ["instance"]) => drop(
-            api.register(caller, &name.key()?, described(request)?, kind)
-                .await?,
-        ),
+        ("POST", ["instance"]) => {
+            let (service, host) = (name.key()?, described(request)?);
+            api.naming(caller, &service).register(host, kind).await?;
+        }
         ("DELETE", ["instance"]) => {
             let (service, mut host) = (name.key()?, host(request)?);
+            let naming = api.naming(caller, &service);
             if kind == Kind::Beats {
-                Box::pin(api.infer_cluster(&service, &mut host)).await?;
+                Box::pin(naming.infer_cluster(&mut host)).await?;
             }
-            api.deregister(caller, &service, &host, kind).await?;
+            naming.deregister(&host, kind).await?;
         }
         ("PUT" | "PATCH", ["instance"]) | ("PUT", ["instance", "partial"]) => {
             let is_partial = method == "PATCH" || path.len() > 1;
-            Box::pin(api.update(caller, &name.key()?, described(request)?, is_partial)).await?;
+            let (service, host) = (name.key()?, described(request)?);
+            Box::pin(api.naming(caller, &service).update(host, is_partial)).await?;
             if (method, request.version) == ("PATCH", 2) {
                 return Ok("ok".into_response());
             }
@@ -121,7 +122,8 @@ pub(super) async fn route(
             let is_healthy = request
                 .flag(&["healthy", "valid"])?
                 .ok_or_else(|| invalid("the request needs healthy=true or healthy=false"))?;
-            Box::pin(api.set_health(caller, &name.key()?, &host(request)?, is_healthy)).await?;
+            let (service, host) = (name.key()?, host(request)?);
+            Box::pin(api.naming(caller, &service).set_health(&host, is_healthy)).await?;
         }
         ("POST" | "PUT" | "DELETE", ["service"]) => {
             return Box::pin(services::change(api, method, request)).await;
@@ -150,14 +152,9 @@ async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Re
         metadata: Some((edit, entries)),
         ..Change::default()
     };
-    let updated = api
-        .update_batch(
-            &request.caller,
-            &request.name("serviceName").key()?,
-            &wanted,
-            &change,
-        )
-        .await?;
+    let service = request.name("serviceName").key()?;
+    let naming = api.naming(&request.caller, &service);
+    let updated = naming.update_batch(&wanted, &change).await?;
     let updated = Vec::from_iter(updated.iter().map(|one| {
         let kind = if host::is_persistent(&one.metadata) {
             "persist"
@@ -175,7 +172,8 @@ async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Re
 
 /// A beat that describes its instance registers it if it is unknown.
 async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (caller, service) = (&request.caller, request.name("serviceName").key()?);
+    let service = request.name("serviceName").key()?;
+    let naming = api.naming(&request.caller, &service);
     let described = Some(request.get(&["beat"]))
         .filter(|text| !text.is_empty())
         .map(serde_json::from_str::<Host>);
@@ -189,9 +187,9 @@ async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
     }
     let is_described = described.is_some();
     let mut host = described.map_or_else(|| host(request), Ok)?;
-    let mut ttl_ms = api.beat(caller, &service, &mut host).await?;
+    let mut ttl_ms = naming.beat(&mut host).await?;
     if ttl_ms.is_none() && is_described {
-        ttl_ms = Some(Box::pin(api.register(caller, &service, host, Kind::Beats)).await?);
+        ttl_ms = Some(Box::pin(naming.register(host, Kind::Beats)).await?);
     }
     // No light beats: a full one registers the instance at once after a restart.
     let response = json!({

@@ -73,9 +73,10 @@ pub(super) async fn change(
     method: &str,
     request: &Request<'_>,
 ) -> Result<Response, Error> {
-    let (caller, name) = (&request.caller, request.name("serviceName"));
+    let name = request.name("serviceName");
     let key = name.key()?;
-    let right = api.right_to_write(caller, &key)?;
+    let naming = api.naming(&request.caller, &key);
+    let right = naming.right_to_write()?;
     check_selector(request.get(&["selector"]))?;
     let protect_threshold = match request.number::<f64>("protectThreshold")? {
         Some(given) if given.is_finite() => given,
@@ -99,7 +100,7 @@ pub(super) async fn change(
         {
             ("POST", true) => conflict("already exists; change it with PUT"),
             ("POST", false) => Ok(Some(given.clone())),
-            (_, false) if !api.may_have_existed(caller, &key) => Err(not_found(&name)),
+            (_, false) if !naming.may_have_existed() => Err(not_found(&name)),
             ("PUT", _) => Ok(Some(Settings {
                 protect_threshold,
                 metadata: given.metadata.clone(),
@@ -112,19 +113,17 @@ pub(super) async fn change(
         "DELETE" => ("delete", NOT_EMPTY),
         _ => ("set", ALREADY_EXISTS),
     };
-    respond(
-        request,
-        api.edit_settings(caller, (&key, right), verb, &edit).await,
-        code,
-    )
+    let edited = naming.edit_settings(right, verb, &edit).await;
+    respond(request, edited, code)
 }
 
 /// Changes a cluster's settings. They decide what the servers' probes request, so this needs the right to
 /// operate.
 pub(super) async fn change_cluster(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (caller, name) = (&request.caller, request.name("serviceName"));
+    let name = request.name("serviceName");
     let key = name.key()?;
-    api.service.permit(caller)?.require(&key, Operate)?;
+    let naming = api.naming(&request.caller, &key);
+    naming.require(Operate)?;
     let missing = || {
         invalid("the request needs clusterName, checkPort, useInstancePort4Check and healthChecker")
     };
@@ -145,7 +144,7 @@ pub(super) async fn change_cluster(api: &Api, request: &Request<'_>) -> Result<R
     };
     cluster.probe()?.iter().try_for_each(probe::check)?;
     let edit = |old: Option<Settings>, has_instances: bool| {
-        let exists = has_instances || api.may_have_existed(caller, &key);
+        let exists = has_instances || naming.may_have_existed();
         let mut settings = old
             .or_else(|| exists.then(implicit))
             .ok_or_else(|| not_found(&name))?;
@@ -154,10 +153,6 @@ pub(super) async fn change_cluster(api: &Api, request: &Request<'_>) -> Result<R
             .insert(cluster_name.to_owned(), cluster.clone());
         Ok(Some(settings))
     };
-    respond(
-        request,
-        api.edit_settings(caller, (&key, Operate), "set a cluster of", &edit)
-            .await,
-        ALREADY_EXISTS,
-    )
+    let editing = naming.edit_settings(Operate, "set a cluster of", &edit);
+    respond(request, editing.await, ALREADY_EXISTS)
 }

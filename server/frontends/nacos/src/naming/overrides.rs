@@ -8,10 +8,11 @@ use quorate_mapping::nacos::update::Change;
 use quorate_proto::v1;
 use quorate_proto::v1::r#override::Effect;
 use quorate_server_catalog::catalog::{self, NACOS_AUTHOR};
-use quorate_server_service::{Caller, RegistryChange};
+use quorate_server_service::RegistryChange;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
-use crate::{Api, failed, host, signature};
+use super::Naming;
+use crate::{failed, host, signature};
 
 /// The targets that cover some instances. The id of a connection's worker does not last.
 fn targets<'a>(
@@ -30,31 +31,29 @@ fn targets<'a>(
     }))
 }
 
-impl Api {
+impl Naming<'_> {
     /// The overrides of a service that Nacos's API has set.
-    pub(super) fn updates_stored_as_overrides(&self, service: &ServiceKey) -> Vec<v1::Override> {
+    pub(super) fn updates_stored_as_overrides(&self) -> Vec<v1::Override> {
         let mut all = catalog::overrides(&self.server.catalog());
         all.retain(|one| {
             one.signature
                 .as_ref()
                 .is_some_and(|signature| signature.by == NACOS_AUTHOR)
                 && one.target.as_ref().is_some_and(|target| {
-                    target.namespace == service.namespace() && target.service == service.name()
+                    target.namespace == self.key.namespace() && target.service == self.key.name()
                 })
         });
         all
     }
 
     /// The overrides among `all` that would outrank this update of the instances.
-    pub(super) fn outranking_overrides<'a>(
+    pub(super) fn outranking_overrides<'i>(
         &self,
-        caller: &Caller,
-        service: &ServiceKey,
         mut all: Vec<v1::Override>,
-        instances: impl IntoIterator<Item = &'a Instance>,
+        instances: impl IntoIterator<Item = &'i Instance>,
         change: &Change,
     ) -> Result<Vec<v1::Override>, Error> {
-        let targets = targets(service, instances);
+        let targets = targets(self.key, instances);
         all.retain(|one| {
             let is_changed = match one.effect {
                 Some(Effect::Weight(_)) => change.weight.is_some(),
@@ -67,18 +66,19 @@ impl Api {
                     .is_some_and(|target| targets.contains(target))
         });
         if !all.is_empty() {
-            self.service.permit(caller)?.require(service, Operate)?;
+            self.require(Operate)?;
         }
         Ok(all)
     }
 
-    pub(super) async fn clear_override(
-        &self,
-        caller: &Caller,
-        one: v1::Override,
-    ) -> Result<(), Error> {
+    pub(super) async fn clear_override(&self, one: v1::Override) -> Result<(), Error> {
         let change = RegistryChange::ClearOverride(one);
-        match Box::pin(self.service.change_registry(caller, &change, signature(""))).await {
+        match Box::pin(
+            self.service
+                .change_registry(self.caller, &change, signature("")),
+        )
+        .await
+        {
             Err(error) if error.code() == ErrorCode::NotFound => Ok(()),
             result => result.map_err(failed),
         }

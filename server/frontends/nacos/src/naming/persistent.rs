@@ -6,13 +6,14 @@ use quorate_proto::log::Amendment;
 use quorate_proto::{convert, v1};
 use quorate_server_catalog::Catalog;
 use quorate_server_catalog::catalog::{self, NACOS_AUTHOR, updates};
-use quorate_server_service::{Caller, Replacement};
+use quorate_server_service::Replacement;
 use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, ServiceKey};
 
+use super::Naming;
 use super::services::settings;
 use super::updates::empty_update;
 use crate::host::{self, Host};
-use crate::{Api, failed, invalid};
+use crate::{failed, invalid};
 
 fn definition(
     catalog: &Catalog,
@@ -72,16 +73,11 @@ pub(super) fn redefine(
     Ok(amendment)
 }
 
-impl Api {
+impl Naming<'_> {
     /// Sets the health of a persistent instance that is not probed. Succeeds also if there is no such instance.
-    pub(crate) async fn set_health(
-        &self,
-        caller: &Caller,
-        service: &ServiceKey,
-        host: &Host,
-        is_healthy: bool,
-    ) -> Result<(), Error> {
-        let (right, id) = (self.right_to_write(caller, service)?, host.id()?);
+    pub(crate) async fn set_health(&self, host: &Host, is_healthy: bool) -> Result<(), Error> {
+        let service = self.key;
+        let (right, id) = (self.right_to_write()?, host.id()?);
         let plan = |catalog: &Catalog, _: &v1::Signature| {
             let cluster = settings(catalog, service)
                 .unwrap_or_default()
@@ -99,41 +95,30 @@ impl Api {
             Ok((!amendment.put.is_empty()).then_some(amendment))
         };
         let action = format!("{}{id} of {service}: healthy={is_healthy}", updates::ACTION);
-        Box::pin(
-            self.service
-                .amend_nacos_service(caller, (service, right), &action, &plan),
-        )
-        .await
-        .map_err(failed)
+        self.amend(right, &action, &plan).await
     }
 
     /// Stores or removes a persistent instance. It needs a quorum.
-    pub(super) async fn define(
-        &self,
-        caller: &Caller,
-        service: &ServiceKey,
-        id: &str,
-        new: Option<&Instance>,
-    ) -> Result<(), Error> {
-        let user = self.service.permit(caller)?;
-        user.require(service, Register)?;
+    pub(super) async fn define(&self, id: &str, new: Option<&Instance>) -> Result<(), Error> {
+        let user = self.service.permit(self.caller)?;
+        user.require(self.key, Register)?;
         let mut new = new.cloned();
         if let Some(new) = new
             .as_mut()
-            .filter(|_| user.require(service, Operate).is_err())
+            .filter(|_| user.require(self.key, Operate).is_err())
         {
             new.address = user
-                .require_own_host(&new.address, caller, "an ephemeral instance")
+                .require_own_host(&new.address, self.caller, "an ephemeral instance")
                 .await?;
         }
         user.read_barrier().await.map_err(failed)?;
         let plan = || {
             let catalog = self.server.catalog();
-            let settings = settings(&catalog, service).unwrap_or_default();
+            let settings = settings(&catalog, self.key).unwrap_or_default();
             let new = new
                 .as_ref()
-                .map(|new| definition(&catalog, service, &settings, new));
-            let old = catalog::persistent_instance(&catalog, service, id);
+                .map(|new| definition(&catalog, self.key, &settings, new));
+            let old = catalog::persistent_instance(&catalog, self.key, id);
             let is_foreign = old
                 .iter()
                 .flat_map(|old| &old.instance)

@@ -10,9 +10,10 @@ use quorate_server_catalog::catalog::nacos_services;
 use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
+use super::Naming;
 use super::persistent::{definitions, redefine};
+use crate::Api;
 use crate::names::{self, Name};
-use crate::{Api, failed};
 
 /// Gets the stored settings, and whether the service has instances.
 type Edit<'a> = dyn Fn(Option<Settings>, bool) -> Result<Option<Settings>, Error> + Sync + 'a;
@@ -71,24 +72,41 @@ impl Api {
             .collect())
     }
 
+    /// Wakes the subscriptions after each change of any service's settings.
+    pub(crate) async fn announce_settings(&self) {
+        let mut changes = self.server.catalog_changes();
+        let mut known = changes.borrow_and_update().clone();
+        while changes.changed().await.is_ok() {
+            let before = std::mem::replace(&mut known, changes.borrow_and_update().clone());
+            if nacos_services::have_changed(&before, &known) {
+                self.settings_changes.send_replace(());
+            }
+        }
+    }
+}
+
+impl Naming<'_> {
     /// Nacos keeps a service for a minute after its last instance, so scripts can still change or delete it.
-    pub(crate) fn may_have_existed(&self, caller: &Caller, service: &ServiceKey) -> bool {
+    pub(crate) fn may_have_existed(&self) -> bool {
         !self.server.is_listing_complete()
-            || self.service.was_registered(caller, service).unwrap_or(true)
+            || self
+                .service
+                .was_registered(self.caller, self.key)
+                .unwrap_or(true)
     }
 
     /// `verb` is for the audit log.
     pub(crate) async fn edit_settings(
         &self,
-        caller: &Caller,
-        (service, right): (&ServiceKey, ServiceRight),
+        right: ServiceRight,
         verb: &str,
         edit: &Edit<'_>,
     ) -> Result<(), Error> {
-        self.service.permit(caller)?.require(service, right)?;
+        let service = self.key;
+        self.require(right)?;
         // A persistent instance's registration lags its definition.
         let has_live = self
-            .registered(service)
+            .registered()
             .await?
             .iter()
             .any(|one| !crate::host::is_persistent(&one.metadata));
@@ -103,23 +121,6 @@ impl Api {
             redefine(catalog, service, amendment, |_| {}).map(Some)
         };
         let action = format!("{verb} Nacos service {service}");
-        Box::pin(
-            self.service
-                .amend_nacos_service(caller, (service, right), &action, &plan),
-        )
-        .await
-        .map_err(failed)
-    }
-
-    /// Wakes the subscriptions after each change of any service's settings.
-    pub(crate) async fn announce_settings(&self) {
-        let mut changes = self.server.catalog_changes();
-        let mut known = changes.borrow_and_update().clone();
-        while changes.changed().await.is_ok() {
-            let before = std::mem::replace(&mut known, changes.borrow_and_update().clone());
-            if nacos_services::have_changed(&before, &known) {
-                self.settings_changes.send_replace(());
-            }
-        }
+        self.amend(right, &action, &plan).await
     }
 }

@@ -8,14 +8,14 @@ use quorate_proto::convert;
 use quorate_proto::v1::{self, AddressUpdate};
 use quorate_server_catalog::Catalog;
 use quorate_server_catalog::catalog::updates;
-use quorate_server_service::Caller;
 use quorate_types::instance::check_metadata;
 use quorate_types::{Error, ErrorCode, Instance, ServiceKey};
 
+use super::Naming;
 use super::persistent::{definitions, redefine};
 use super::services::settings;
 use crate::host::{self, Host};
-use crate::{Api, failed, invalid};
+use crate::invalid;
 
 pub(super) fn empty_update(service: &ServiceKey, address: &str, zone: &str) -> AddressUpdate {
     AddressUpdate {
@@ -33,15 +33,10 @@ pub(crate) fn no_instance(service: &ServiceKey, id: &str) -> Error {
     )
 }
 
-impl Api {
+impl Naming<'_> {
     /// A whole update may precede its instance, as in Nacos.
-    pub(crate) async fn update(
-        &self,
-        caller: &Caller,
-        service: &ServiceKey,
-        mut host: Host,
-        is_partial: bool,
-    ) -> Result<(), Error> {
+    pub(crate) async fn update(&self, mut host: Host, is_partial: bool) -> Result<(), Error> {
+        let service = self.key;
         let change = Change {
             enabled: host.enabled,
             weight: host.weight,
@@ -50,29 +45,29 @@ impl Api {
                 .take()
                 .map(|given| (Edit::Replace, host::metadata(given))),
         };
-        Box::pin(self.infer_cluster(service, &mut host)).await?;
+        Box::pin(self.infer_cluster(&mut host)).await?;
         let named = Instance {
             id: host.id()?,
             zone: host.zone().to_owned(),
             ..Instance::new(host.address()?)
         };
         named.validate()?;
-        self.right_to_write(caller, service)?;
-        let overrides = self.updates_stored_as_overrides(service);
+        self.right_to_write()?;
+        let overrides = self.updates_stored_as_overrides();
         // Only those overrides need the ids of the other instances at the address.
         let mut all = match self.server.instance(service, &named.id).await {
             Some(own) if overrides.is_empty() => vec![convert::instance(Some(own))?],
-            _ => self.registered(service).await?,
+            _ => self.registered().await?,
         };
         let catalog = self.server.catalog();
         let exists = !all.is_empty()
-            || self.may_have_existed(caller, service)
+            || self.may_have_existed()
             || settings(&catalog, service).is_some()
             || !definitions(&catalog, service, |_| true).is_empty();
         all.retain(|one| one.address == named.address && one.zone == named.zone);
         if all.is_empty() {
             // An override may hide it.
-            all = Box::pin(self.instances_at(caller, service, &named))
+            all = Box::pin(self.instances_at(&named))
                 .await
                 .unwrap_or_default();
         }
@@ -95,16 +90,11 @@ impl Api {
         } else {
             change.or_defaults()
         };
-        let outranking = self.outranking_overrides(
-            caller,
-            service,
-            overrides,
-            all.iter().chain([&named]),
-            &change,
-        )?;
-        self.store_updates(caller, service, &all, &change).await?;
+        let outranking =
+            self.outranking_overrides(overrides, all.iter().chain([&named]), &change)?;
+        self.store_updates(&all, &change).await?;
         for one in outranking {
-            self.clear_override(caller, one).await?;
+            self.clear_override(one).await?;
         }
         Ok(())
     }
@@ -112,33 +102,23 @@ impl Api {
     /// Updates the `wanted` instances that exist, or all if none is named. Returns them.
     pub(crate) async fn update_batch(
         &self,
-        caller: &Caller,
-        service: &ServiceKey,
         wanted: &[Host],
         change: &Change,
     ) -> Result<Vec<Instance>, Error> {
-        self.right_to_write(caller, service)?;
+        self.right_to_write()?;
         let wanted: HashSet<String> = wanted.iter().map(Host::id).collect::<Result<_, _>>()?;
         // It fails while the view is incomplete.
-        self.service.permit(caller)?.version(service).await?;
-        let mut all = self.registered(service).await?;
+        self.service.permit(self.caller)?.version(self.key).await?;
+        let mut all = self.registered().await?;
         all.retain(|one| wanted.is_empty() || wanted.contains(&host::id(&one.address, &one.zone)));
-        self.store_updates(caller, service, &all, change).await?;
+        self.store_updates(&all, change).await?;
         Ok(host::endpoints(all))
     }
 
     /// Changes the updates of all these instances, or of none.
-    async fn store_updates(
-        &self,
-        caller: &Caller,
-        service: &ServiceKey,
-        instances: &[Instance],
-        change: &Change,
-    ) -> Result<(), Error> {
-        let (user, right) = (
-            self.service.permit(caller)?,
-            self.right_to_write(caller, service)?,
-        );
+    async fn store_updates(&self, instances: &[Instance], change: &Change) -> Result<(), Error> {
+        let service = self.key;
+        let (user, right) = (self.service.permit(self.caller)?, self.right_to_write()?);
         let by_id = BTreeMap::from_iter(
             instances
                 .iter()
@@ -183,11 +163,6 @@ impl Api {
         action.extend((by_id.len() > 1).then(|| format!(" and {} more", by_id.len() - 1)));
         action.extend(change.enabled.map(|enabled| format!(", enabled={enabled}")));
         action.extend(change.weight.map(|weight| format!(", weight={weight}")));
-        Box::pin(
-            self.service
-                .amend_nacos_service(caller, (service, right), &action, &plan),
-        )
-        .await
-        .map_err(failed)
+        self.amend(right, &action, &plan).await
     }
 }
