@@ -9,10 +9,11 @@ use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use quorate_mapping::nacos::config::{self, Fields};
 use quorate_proto::v1;
-use quorate_server_service::{Caller, ChosenConfig, ConfigWatch};
+use quorate_server_service::{ChosenConfig, ConfigWatch};
 use quorate_types::{Error, ErrorCode, ServiceKey};
 use tokio::sync::OnceCell;
 
+use super::Configs;
 use crate::names::Name;
 use crate::{Api, MAX_CACHE_BYTES, absent_if_probe};
 
@@ -147,22 +148,28 @@ impl Api {
         };
         Ok(Some(Arc::clone(shared.get_or_try_init(read).await?)))
     }
+}
 
+impl Configs<'_> {
     /// Reads the content that this listener gets. Only the result `None` needs a quorum, because clients then delete
     /// their copies.
     pub(crate) async fn read(
         &self,
-        caller: &Caller,
         name: &Name,
         listener: Option<&v1::ConfigListener>,
     ) -> Result<Option<Arc<Content>>, Error> {
         let Some(key) = possible_key(name)? else {
             return Ok(None);
         };
-        if !self.has_caught_up().await {
+        if !self.api.has_caught_up().await {
             return Err(no_leader());
         }
-        let read = || self.content(&key, self.service.choose_config(caller, &key, listener));
+        let read = || {
+            self.api.content(
+                &key,
+                self.service.choose_config(self.caller, &key, listener),
+            )
+        };
         let found = match read().await {
             Ok(None) if Box::pin(self.service.catch_up()).await => read().await,
             Ok(None) => Err(no_leader()),
@@ -174,18 +181,17 @@ impl Api {
     /// Reads like [`read`](Self::read), except that a request with a tag gets a gray version or nothing.
     pub(super) async fn read_tagged(
         &self,
-        caller: &Caller,
         name: &Name,
         listener: Option<&v1::ConfigListener>,
         tag: &str,
     ) -> Result<Option<Arc<Content>>, Error> {
         if tag.trim().is_empty() {
-            return self.read(caller, name, listener).await;
+            return self.read(name, listener).await;
         }
         let mut listener = listener.cloned().unwrap_or_default();
         listener.labels.insert("tag".to_owned(), tag.to_owned());
         let is_current = Box::pin(self.service.catch_up()).await;
-        let content = Box::pin(self.read(caller, name, Some(&listener))).await?;
+        let content = Box::pin(self.read(name, Some(&listener))).await?;
         match content.filter(|content| content.gray.is_some()) {
             None if !is_current => Err(no_leader()),
             found => Ok(found),
@@ -194,8 +200,7 @@ impl Api {
 
     /// `None` if no change can ever reach the client. Its query then gets the reason.
     pub(crate) fn listen(
-        self: &Arc<Self>,
-        caller: &Caller,
+        &self,
         name: &Name,
         listener: Option<v1::ConfigListener>,
         md5: &str,
@@ -203,12 +208,12 @@ impl Api {
         let Some(key) = possible_key(name)? else {
             return Ok(None);
         };
-        let watch = match self.service.watch_config(caller, &key, listener) {
+        let watch = match self.service.watch_config(self.caller, &key, listener) {
             Err(error) if error.code() == ErrorCode::PermissionDenied => return Ok(None),
             watch => watch?,
         };
         Ok(Some(Listener {
-            api: Arc::clone(self),
+            api: Arc::clone(self.api),
             key,
             watch,
             has: md5.to_owned(),

@@ -4,13 +4,11 @@ use axum::response::Response;
 use quorate_documents::state::{active_release, number};
 use quorate_mapping::nacos::config;
 use quorate_proto::v1::{self, ConfigAction, ConfigGray};
-use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, input};
 use serde_json::{Value, json};
 
-use super::history;
 use super::routes::result;
-use crate::Api;
+use super::{Configs, history};
 use crate::http::request::Request;
 use crate::names::Name;
 
@@ -46,40 +44,27 @@ pub(super) fn find(document: &v1::ConfigDocument, tag: &str) -> Option<ConfigGra
     gray.cloned().or_else(|| stored_as_release(document))
 }
 
-impl Api {
+impl Configs<'_> {
     /// Takes a tag, or Nacos's name of a gray version. Succeeds also if there is none.
-    pub(super) async fn stop_gray(
-        &self,
-        caller: &Caller,
-        name: &Name,
-        tag: &str,
-    ) -> Result<(), Error> {
+    pub(super) async fn stop_gray(&self, name: &Name, tag: &str) -> Result<(), Error> {
         let key = config::key(name)?;
-        let document = self.document(caller, &key).await?;
+        let document = self.document(&key).await?;
         let named = if tag == BETA {
             Some("")
         } else {
             tag.strip_prefix("tag_")
         };
-        match find(&document, tag).or_else(|| find(&document, named?)) {
-            Some(gray) => {
-                self.act(
-                    caller,
-                    &key,
-                    ConfigAction::Abort,
-                    number(gray.version.as_ref()),
-                )
-                .await
-            }
-            None => Ok(()),
-        }
+        let Some(gray) = find(&document, tag).or_else(|| find(&document, named?)) else {
+            return Ok(());
+        };
+        let version = number(gray.version.as_ref());
+        self.act(&key, ConfigAction::Abort, version).await
     }
 }
 
-pub(super) async fn beta(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (caller, name) = (&request.caller, request.name("dataId"));
-    let key = config::key(&name)?;
-    let Some(gray) = find(&api.document(caller, &key).await?, "") else {
+pub(super) async fn beta(request: &Request<'_>) -> Result<Response, Error> {
+    let key = config::key(&request.name("dataId"))?;
+    let Some(gray) = find(&request.configs().document(&key).await?, "") else {
         return match request.has_envelope() {
             true => Err(Error::new(
                 ErrorCode::NotFound,
@@ -89,7 +74,7 @@ pub(super) async fn beta(api: &Api, request: &Request<'_>) -> Result<Response, E
         };
     };
     let head = gray.version.unwrap_or_default();
-    let mut beta = history::described(api, request, &(&head).into(), true)?;
+    let mut beta = history::described(request, &(&head).into(), true)?;
     let addresses = gray.addresses.join(",");
     let rule = json!({"type": BETA, "version": "1.0.0", "expr": addresses, "priority": i32::MAX});
     beta["betaIps"] = addresses.into();

@@ -51,12 +51,12 @@ impl Server {
         let fields: Fields = payload::parse(body)?;
         let name = payload::name([&fields.tenant, &fields.group, &fields.data_id]);
         let tag = fields.tag.as_deref().unwrap_or_default();
+        let configs = self.api.configs(caller);
         match class {
             "ConfigQueryRequest" => {
                 // In this response, 400 would mean that the configuration is being modified.
-                let read = self
-                    .api
-                    .read_tagged(caller, &name, Some(&connection.listener), tag)
+                let read = configs
+                    .read_tagged(&name, Some(&connection.listener), tag)
                     .await
                     .map_err(|error| match error.into() {
                         Failure(400, message) => Failure(500, message),
@@ -95,14 +95,12 @@ impl Server {
                     beta_ips: addition("betaIps").unwrap_or_default(),
                     tag: addition("tag").unwrap_or_default(),
                 };
-                Box::pin(self.api.publish(caller, &name, publication)).await?;
+                Box::pin(configs.publish(&name, publication)).await?;
             }
-            "ConfigRemoveRequest" => Box::pin(self.api.remove(caller, &name, tag)).await?,
+            "ConfigRemoveRequest" => Box::pin(configs.remove(&name, tag)).await?,
             _ => {
-                return Ok(Members::default().with_json(
-                    "changedConfigs",
-                    &Box::pin(self.listen(connection, caller, fields)).await?,
-                ));
+                let changed = Box::pin(self.listen(connection, caller, fields)).await?;
+                return Ok(Members::default().with_json("changedConfigs", &changed));
             }
         }
         Ok(Members::default())
@@ -117,10 +115,8 @@ impl Server {
         md5: &str,
     ) -> Result<bool, Error> {
         let topic = Topic::Config(name.clone());
-        let Some(mut listener) =
-            self.api
-                .listen(caller, name, Some(connection.listener.clone()), md5)?
-        else {
+        let (configs, own) = (self.api.configs(caller), connection.listener.clone());
+        let Some(mut listener) = configs.listen(name, Some(own), md5)? else {
             connection.unfollow(&topic);
             return Ok(false);
         };
@@ -150,10 +146,8 @@ impl Server {
             .take(MAX_TOPICS + 1)
         {
             tokio::task::coop::consume_budget().await;
-            let (name, md5) = (
-                payload::name([&one.tenant, &one.group, &one.data_id]),
-                one.md5.unwrap_or_default(),
-            );
+            let name = payload::name([&one.tenant, &one.group, &one.data_id]);
+            let md5 = one.md5.unwrap_or_default();
             if fields.listen == Some(false) {
                 connection.unfollow(&Topic::Config(name));
             } else if Box::pin(self.follow(connection, caller, &name, &md5)).await? {

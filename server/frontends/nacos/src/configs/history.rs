@@ -12,7 +12,7 @@ use super::search::{self, MAX_PAGE, summary};
 use crate::http::request::{Request, paged};
 use crate::http::unsupported;
 use crate::lists::page;
-use crate::{Api, failed, invalid};
+use crate::{failed, invalid};
 
 /// The fields in `extInfo`, with their names there.
 const EXTRA: [(&str, &str); 6] = [
@@ -24,20 +24,17 @@ const EXTRA: [(&str, &str); 6] = [
     ("schema", "c_schema"),
 ];
 
-pub(super) async fn route(
-    api: &Api,
-    path: &[&str],
-    request: &Request<'_>,
-) -> Result<Response, Error> {
+pub(super) async fn route(path: &[&str], request: &Request<'_>) -> Result<Response, Error> {
     match path {
-        ["configs"] => return search::all(api, request).await,
+        ["configs"] => return search::all(request).await,
         [] | ["list" | "previous" | "detail"] => {}
         _ => return Err(unsupported()),
     }
     let wanted = v1::ListConfigVersionsRequest {
         document: Some((&config::key(&request.name("dataId"))?).into()),
     };
-    let stored = match Box::pin(api.service.list_config_versions(&request.caller, wanted)).await {
+    let service = &request.api.service;
+    let stored = match Box::pin(service.list_config_versions(&request.caller, wanted)).await {
         Err(error) if error.code() == ErrorCode::NotFound => Default::default(),
         response => response.map_err(failed)?,
     };
@@ -49,18 +46,15 @@ pub(super) async fn route(
             let (total, (number, size)) = (all.len(), request.page(MAX_PAGE)?);
             let items = page(all, number, size)
                 .into_iter()
-                .map(|one| described(api, request, &one, false));
-            return Ok(request.data(paged(
-                items.collect::<Result<_, _>>()?,
-                total,
-                (number, size),
-            )));
+                .map(|one| described(request, &one, false));
+            let items = items.collect::<Result<_, _>>()?;
+            return Ok(request.data(paged(items, total, (number, size))));
         }
         (_, Some(id)) => all.into_iter().find(|one| one.id == id),
     };
     let why = "the history has no such entry; list it for those that are kept";
     let entry = entry.ok_or_else(|| Error::new(ErrorCode::NotFound, why))?;
-    let mut one = described(api, request, &entry, true)?;
+    let mut one = described(request, &entry, true)?;
     if path == ["detail"] {
         let before = (entry.operation != "I").then(|| one.clone());
         let own = Entry {
@@ -68,7 +62,7 @@ pub(super) async fn route(
             ..entry
         };
         let after = (own.operation != "D")
-            .then(|| described(api, request, &own, true))
+            .then(|| described(request, &own, true))
             .transpose()?;
         for (field, names) in [
             ("content", ["originalContent", "updatedContent"]),
@@ -92,16 +86,14 @@ pub(super) async fn route(
 }
 
 pub(super) fn described(
-    api: &Api,
     request: &Request<'_>,
     entry: &Entry,
     with_content: bool,
 ) -> Result<Value, Error> {
     let name = request.name("dataId");
     let key = config::key(&name)?;
-    let version = api
-        .service
-        .local_config_version(&request.caller, &key, entry.version)?;
+    let service = &request.api.service;
+    let version = service.local_config_version(&request.caller, &key, entry.version)?;
     let fields = config::fields_of(&version);
     let mut one = summary(&name, entry.id, &fields);
     let v1::Signature {

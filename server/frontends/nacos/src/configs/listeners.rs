@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
@@ -15,7 +14,7 @@ use serde_json::json;
 
 use crate::http::request::Request;
 use crate::names::Name;
-use crate::{Api, failed, invalid};
+use crate::{failed, invalid};
 
 const MAX_LISTENED: usize = 3_000;
 const MAX_WAIT: Duration = Duration::from_secs(120);
@@ -53,7 +52,7 @@ pub(super) fn listener(request: &Request<'_>) -> Option<v1::ConfigListener> {
 }
 
 /// Each record is `dataId ␂ group ␂ md5 [␂ tenant] ␁`. The response has those that differ, without their MD5.
-pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Response, Error> {
+pub(super) async fn poll(request: &Request<'_>) -> Result<Response, Error> {
     let records = percent_decode_str(request.get(&["Listening-Configs"])).decode_utf8_lossy();
     let records = Vec::from_iter(records.split('\u{1}').filter(|record| !record.is_empty()));
     let unreadable = || {
@@ -82,7 +81,7 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
         };
         // Some clients write an absent MD5 as a word.
         let md5 = if md5.len() == 32 { md5 } else { "" };
-        if let Some(mut listener) = api.listen(&request.caller, &name, listener(request), md5)? {
+        if let Some(mut listener) = request.configs().listen(&name, listener(request), md5)? {
             listener.watch.expect_return();
             if Box::pin(listener.has_news()).await {
                 changed.push_str(&line);
@@ -97,7 +96,7 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
         .min(MAX_WAIT)
         .saturating_sub(MARGIN);
     if changed.is_empty() && request.header("long-pulling-timeout-no-hangup") != "true" {
-        let (has_listeners, stopping) = (!listeners.is_empty(), api.server.stopping());
+        let (has_listeners, stopping) = (!listeners.is_empty(), request.api.server.stopping());
         tokio::select! {
             (line, ..) = async { select_all(listeners).await }, if has_listeners => changed = line,
             () = tokio::time::sleep(wait) => {}
@@ -108,18 +107,18 @@ pub(super) async fn poll(api: &Arc<Api>, request: &Request<'_>) -> Result<Respon
 }
 
 /// Each listener's host, with the MD5 that it has in force; empty if it has not confirmed one.
-pub(super) async fn list(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (caller, name) = (&request.caller, request.name("dataId"));
+pub(super) async fn list(request: &Request<'_>) -> Result<Response, Error> {
+    let (configs, name) = (request.configs(), request.name("dataId"));
     let key = config::key(&name)?;
     let wanted = v1::ConfigStatusRequest {
         document: Some((&key).into()),
         limit: u32::MAX,
     };
-    let listeners = match Box::pin(api.service.config_status(caller, wanted)).await {
+    let listeners = match Box::pin(configs.service.config_status(configs.caller, wanted)).await {
         Err(error) if error.code() == ErrorCode::NotFound => Vec::new(),
         status => status.map_err(failed)?.listeners,
     };
-    let served = Box::pin(api.read(caller, &name, None)).await?;
+    let served = Box::pin(configs.read(&name, None)).await?;
     let mut known =
         BTreeMap::from_iter(served.map(|content| (content.version, content.md5.clone())));
     let mut hosts = BTreeMap::new();
@@ -127,7 +126,7 @@ pub(super) async fn list(api: &Api, request: &Request<'_>) -> Result<Response, E
     for one in listeners.into_iter().filter(|one| !one.is_gone) {
         let md5 = known
             .entry(one.version)
-            .or_insert_with(|| api.md5_of(caller, &key, one.version).unwrap_or_default());
+            .or_insert_with(|| configs.md5_of(&key, one.version).unwrap_or_default());
         hosts.entry(one.host).or_insert(if one.is_in_force {
             md5.clone()
         } else {

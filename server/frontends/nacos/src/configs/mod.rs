@@ -16,4 +16,26 @@ pub(crate) mod routes;
 mod search;
 mod transfer;
 
+use std::sync::Arc;
+
+use quorate_server_service::{Caller, Service};
+
 pub(crate) use self::content::Cache;
+use crate::Api;
+
+/// One caller's requests about configurations.
+pub(crate) struct Configs<'a> {
+    api: &'a Arc<Api>,
+    service: &'a Service,
+    caller: &'a Caller,
+}
+
+impl Api {
+    pub(crate) fn configs<'a>(self: &'a Arc<Self>, caller: &'a Caller) -> Configs<'a> {
+        Configs {
+            api: self,
+            service: &self.service,
+            caller,
+        }
+    }
+}

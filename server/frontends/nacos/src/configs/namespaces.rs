@@ -11,13 +11,12 @@ use serde_json::{Value, json};
 use super::routes::result;
 use crate::http::request::Request;
 use crate::http::unsupported;
-use crate::{Api, failed, invalid, names, signature};
+use crate::{failed, invalid, names, signature};
 
 /// Nacos reports this number of configurations, and by default does not enforce it either.
 const QUOTA: u32 = 200;
 
 pub(super) async fn route(
-    api: &Api,
     method: &str,
     path: &[&str],
     request: &Request<'_>,
@@ -27,9 +26,9 @@ pub(super) async fn route(
         .trim();
     let stored = names::namespace(id);
     let data = match (method, path) {
-        ("GET", ["check"]) => u8::from(is_described(api, request, &stored).await?).into(),
+        ("GET", ["check"]) => u8::from(is_described(request, &stored).await?).into(),
         ("GET", []) if request.get(&["checkNamespaceIdExist"]) == "true" => {
-            is_described(api, request, &stored).await?.into()
+            is_described(request, &stored).await?.into()
         }
         ("GET", [])
             if request.get(&["show"]) == "all"
@@ -41,26 +40,24 @@ pub(super) async fn route(
                     format!("there is no namespace {id:.200}; create it"),
                 )
             };
-            all(api, request).await?.remove(&*stored).ok_or_else(none)?
+            all(request).await?.remove(&*stored).ok_or_else(none)?
         }
         ("GET", [] | ["list"]) => {
-            let mut all = all(api, request).await?;
+            let mut all = all(request).await?;
             let public = all.remove(DEFAULT_NAMESPACE);
-            return Ok(result(
-                request,
-                public.into_iter().chain(all.into_values()).collect(),
-            ));
+            let listed = public.into_iter().chain(all.into_values()).collect();
+            return Ok(result(request, listed));
         }
-        ("POST", [] | ["list"]) => create(api, request, id).await?.into(),
+        ("POST", [] | ["list"]) => create(request, id).await?.into(),
         ("PUT" | "DELETE", []) if id.is_empty() => return Err(invalid("give the namespace's id")),
         ("PUT", []) => {
-            if all(api, request).await?.contains_key(&*stored) {
-                change(api, request, NamespaceAction::Put, id).await?;
+            if all(request).await?.contains_key(&*stored) {
+                change(request, NamespaceAction::Put, id).await?;
             }
             true.into()
         }
         ("DELETE", []) => {
-            change(api, request, NamespaceAction::Delete, id).await?;
+            change(request, NamespaceAction::Delete, id).await?;
             true.into()
         }
         _ => return Err(unsupported()),
@@ -69,7 +66,7 @@ pub(super) async fn route(
 }
 
 /// Returns whether the response reports success.
-async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<bool, Error> {
+async fn create(request: &Request<'_>, id: &str) -> Result<bool, Error> {
     if id.is_empty() {
         if request.get(&["namespaceName"]).is_empty() {
             return Err(invalid("give the namespace's id or its namespaceName"));
@@ -78,11 +75,11 @@ async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<bool, Erro
         [20, 16, 12, 8]
             .into_iter()
             .for_each(|at| id.insert(at, '-'));
-        return change(api, request, NamespaceAction::Create, &id)
+        return change(request, NamespaceAction::Create, &id)
             .await
             .map(|_| true);
     }
-    let is_new = change(api, request, NamespaceAction::Create, id).await?;
+    let is_new = change(request, NamespaceAction::Create, id).await?;
     if !is_new && request.version > 1 {
         return Err(invalid(format!(
             "the namespace {id} exists; edit it with PUT"
@@ -91,12 +88,7 @@ async fn create(api: &Api, request: &Request<'_>, id: &str) -> Result<bool, Erro
     Ok(is_new)
 }
 
-async fn change(
-    api: &Api,
-    request: &Request<'_>,
-    action: NamespaceAction,
-    id: &str,
-) -> Result<bool, Error> {
+async fn change(request: &Request<'_>, action: NamespaceAction, id: &str) -> Result<bool, Error> {
     let given = ConfigNamespace {
         namespace: names::namespace(id).into_owned(),
         display_name: request
@@ -104,36 +96,26 @@ async fn change(
             .to_owned(),
         description: request.get(&["namespaceDesc"]).to_owned(),
     };
-    Box::pin(
-        api.service
-            .change_namespace(&request.caller, action, given, signature("")),
-    )
-    .await
-    .map_err(failed)
+    let (service, caller) = (&request.api.service, &request.caller);
+    let changing = service.change_namespace(caller, action, given, signature(""));
+    Box::pin(changing).await.map_err(failed)
 }
 
-async fn is_described(api: &Api, request: &Request<'_>, stored: &str) -> Result<bool, Error> {
-    let all = Box::pin(api.service.described_namespaces(&request.caller)).await;
-    Ok(all
-        .map_err(failed)?
-        .iter()
-        .any(|one| one.namespace == stored))
+async fn is_described(request: &Request<'_>, stored: &str) -> Result<bool, Error> {
+    let all = Box::pin(request.api.service.described_namespaces(&request.caller)).await;
+    let all = all.map_err(failed)?;
+    Ok(all.iter().any(|one| one.namespace == stored))
 }
 
 /// The namespaces that the caller can see, in Nacos's JSON, keyed by their names in Quorate.
-async fn all(api: &Api, request: &Request<'_>) -> Result<BTreeMap<String, Value>, Error> {
-    let caller = &request.caller;
-    let (documents, _) = api.current_documents(caller, ALL_NAMESPACES).await?;
-    let described = Box::pin(api.service.described_namespaces(caller))
+async fn all(request: &Request<'_>) -> Result<BTreeMap<String, Value>, Error> {
+    let (service, caller) = (&request.api.service, &request.caller);
+    let (documents, _) = request.configs().current_documents(ALL_NAMESPACES).await?;
+    let described = Box::pin(service.described_namespaces(caller))
         .await
         .map_err(failed)?;
-    let services = match Box::pin(
-        api.service
-            .registry()
-            .complete_services(caller, ALL_NAMESPACES),
-    )
-    .await
-    {
+    let listing = service.registry().complete_services(caller, ALL_NAMESPACES);
+    let services = match Box::pin(listing).await {
         Err(error) if error.code() == ErrorCode::PermissionDenied => Vec::new(),
         services => services?,
     };

@@ -4,13 +4,12 @@ use quorate_auth::ServiceRight::WriteConfig;
 use quorate_documents::state::number;
 use quorate_mapping::nacos::config::{self, Fields, TYPE};
 use quorate_proto::v1::{self, ConfigAction, ConfigVersionState};
-use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::content::{md5, possible_key};
-use super::gray;
+use super::{Configs, gray};
 use crate::names::Name;
-use crate::{Api, failed, signature};
+use crate::{failed, signature};
 
 /// Nacos's message for a publication whose `casMd5` is outdated.
 pub(super) const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
@@ -29,20 +28,19 @@ pub(super) struct Publication<'a> {
     pub(super) tag: &'a str,
 }
 
-impl Api {
+impl Configs<'_> {
     /// Reads the newest state of a document, even a deleted one.
-    pub(super) async fn document(
-        &self,
-        caller: &Caller,
-        key: &ServiceKey,
-    ) -> Result<v1::ConfigDocument, Error> {
+    pub(super) async fn document(&self, key: &ServiceKey) -> Result<v1::ConfigDocument, Error> {
         Box::pin(self.service.catch_up()).await;
-        Ok(self.service.local_config(caller, key)?.unwrap_or_default())
+        Ok(self
+            .service
+            .local_config(self.caller, key)?
+            .unwrap_or_default())
     }
 
     /// Checks the right to write a document. A change of several documents checks all before it writes the first.
-    pub(super) fn require_write(&self, caller: &Caller, key: &ServiceKey) -> Result<(), Error> {
-        let allowed = self.service.permit(caller)?.require(key, WriteConfig);
+    pub(super) fn require_write(&self, key: &ServiceKey) -> Result<(), Error> {
+        let allowed = self.service.permit(self.caller)?.require(key, WriteConfig);
         allowed.map_err(|error| {
             Error::new(
                 error.code(),
@@ -55,7 +53,6 @@ impl Api {
     /// the other, so they can only publish it unchanged.
     pub(crate) async fn is_served_already(
         &self,
-        caller: &Caller,
         name: &Name,
         document: &v1::ConfigDocument,
         content: &str,
@@ -67,7 +64,7 @@ impl Api {
         {
             return Ok(false);
         }
-        if Box::pin(self.read(caller, name, None))
+        if Box::pin(self.read(name, None))
             .await?
             .is_some_and(|served| served.text == content)
         {
@@ -80,16 +77,11 @@ impl Api {
         Err(Error::new(ErrorCode::FailedPrecondition, why))
     }
 
-    pub(super) async fn publish(
-        &self,
-        caller: &Caller,
-        name: &Name,
-        given: Publication<'_>,
-    ) -> Result<(), Error> {
+    pub(super) async fn publish(&self, name: &Name, given: Publication<'_>) -> Result<(), Error> {
         let key = config::key(name)?;
-        let document = self.document(caller, &key).await?;
+        let document = self.document(&key).await?;
         if self
-            .is_served_already(caller, name, &document, given.content)
+            .is_served_already(name, &document, given.content)
             .await?
         {
             return Ok(());
@@ -103,12 +95,12 @@ impl Api {
                 .and_then(|rule| gray::find(&document, &rule.tag));
             let replaced = replaced.and_then(|gray| gray.version);
             let mut known = Vec::from_iter(
-                self.read(caller, name, None)
+                self.read(name, None)
                     .await?
                     .map(|one| (one.version, one.md5.clone())),
             );
             if let Some(one) = &replaced {
-                known.push((one.number, self.md5_of(caller, &key, one.number)?));
+                known.push((one.number, self.md5_of(&key, one.number)?));
             }
             // Without a document, any MD5 creates it.
             if !known.is_empty() && !known.iter().any(|(_, md5)| md5 == given.cas_md5) {
@@ -123,7 +115,7 @@ impl Api {
         // A gray version has the type of its configuration.
         if rule.is_some() && document.current.is_some() {
             let current = self.service.local_config_version(
-                caller,
+                self.caller,
                 &key,
                 number(document.current.as_ref()),
             )?;
@@ -140,12 +132,12 @@ impl Api {
             awaits_release: completes_release,
             ..Default::default()
         };
-        let published = Box::pin(self.service.publish_config(caller, request)).await;
+        let published = Box::pin(self.service.publish_config(self.caller, request)).await;
         match published.map_err(failed)?.changes.first() {
             Some(change)
                 if completes_release && change.state() == ConfigVersionState::Releasing =>
             {
-                self.act(caller, &key, ConfigAction::PromoteFull, change.version)
+                self.act(&key, ConfigAction::PromoteFull, change.version)
                     .await
             }
             // Another client has just published the same content.
@@ -159,34 +151,26 @@ impl Api {
     }
 
     /// The MD5 of a version's content as its author wrote it.
-    pub(super) fn md5_of(
-        &self,
-        caller: &Caller,
-        key: &ServiceKey,
-        version: u64,
-    ) -> Result<String, Error> {
-        let version = self.service.local_config_version(caller, key, version)?;
+    pub(super) fn md5_of(&self, key: &ServiceKey, version: u64) -> Result<String, Error> {
+        let version = self
+            .service
+            .local_config_version(self.caller, key, version)?;
         Ok(md5(&version.body.unwrap_or_default().content))
     }
 
     /// With a tag, only that gray version. Succeeds also if there is no such document. Its versions stay.
-    pub(super) async fn remove(
-        &self,
-        caller: &Caller,
-        name: &Name,
-        tag: &str,
-    ) -> Result<(), Error> {
+    pub(super) async fn remove(&self, name: &Name, tag: &str) -> Result<(), Error> {
         if !tag.is_empty() {
-            return self.stop_gray(caller, name, tag).await;
+            return self.stop_gray(name, tag).await;
         }
         let Some(key) = possible_key(name)? else {
             return Ok(());
         };
-        let document = self.document(caller, &key).await?;
+        let document = self.document(&key).await?;
         if document.current.is_none() && !document.grays.is_empty() {
-            return self.require_write(caller, &key);
+            return self.require_write(&key);
         }
-        match self.act(caller, &key, ConfigAction::Delete, 0).await {
+        match self.act(&key, ConfigAction::Delete, 0).await {
             Err(error) if error.code() == ErrorCode::NotFound => Ok(()),
             result => result,
         }
@@ -194,7 +178,6 @@ impl Api {
 
     pub(super) async fn act(
         &self,
-        caller: &Caller,
         key: &ServiceKey,
         action: ConfigAction,
         version: u64,
@@ -206,7 +189,7 @@ impl Api {
             signature: signature(""),
             ..Default::default()
         };
-        Box::pin(self.service.change_config(caller, request))
+        Box::pin(self.service.change_config(self.caller, request))
             .await
             .map(drop)
             .map_err(failed)

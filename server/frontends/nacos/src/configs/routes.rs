@@ -1,7 +1,6 @@
 //! The HTTP routes of configurations, and the reads and changes of one.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode};
@@ -16,11 +15,10 @@ use crate::http::request::Request;
 use crate::http::{
     JSON, RESOURCE_CONFLICT, RESOURCE_NOT_FOUND, unsupported, verbatim_failure, within_budget,
 };
-use crate::{Api, invalid};
+use crate::invalid;
 
 /// `path` begins with the API's version.
 pub(crate) async fn route(
-    api: &Arc<Api>,
     method: &str,
     path: &[&str],
     request: Request<'_>,
@@ -29,17 +27,17 @@ pub(crate) async fn route(
         ["v1", "cs", "configs", rest @ ..]
         | ["v2", "cs", "config", rest @ ..]
         | ["v3", "client" | "admin", "cs", "config", rest @ ..] => {
-            Box::pin(configs(api, method, rest, request, path[1] == "admin")).await
+            Box::pin(configs(method, rest, request, path[1] == "admin")).await
         }
         ["v1" | "v2", "cs", "history", rest @ ..] | ["v3", "admin", "cs", "history", rest @ ..]
             if method == "GET" =>
         {
-            Box::pin(history::route(api, rest, &request)).await
+            Box::pin(history::route(rest, &request)).await
         }
         ["v1", "console", "namespaces", rest @ ..]
         | ["v2", "console", "namespace", rest @ ..]
         | ["v3", "admin", "core", "namespace", rest @ ..] => {
-            Box::pin(namespaces::route(api, method, rest, &request)).await
+            Box::pin(namespaces::route(method, rest, &request)).await
         }
         _ => Err(unsupported()),
     }
@@ -54,7 +52,6 @@ pub(super) fn result(request: &Request<'_>, data: Value) -> Response {
 }
 
 async fn configs(
-    api: &Arc<Api>,
     method: &str,
     path: &[&str],
     mut request: Request<'_>,
@@ -64,7 +61,7 @@ async fn configs(
     if request.header("x-real-ip").parse::<IpAddr>().is_ok() {
         request.caller.source = None;
     }
-    let (caller, name) = (&request.caller, request.name("dataId"));
+    let (configs, name) = (request.configs(), request.name("dataId"));
     // v1 names these by parameters.
     let has = |name: &str| request.get(&[name]) == "true";
     let operation = match path {
@@ -79,7 +76,7 @@ async fn configs(
         _ => return Err(unsupported()),
     };
     match (method, operation) {
-        ("GET", "") => read(api, &request, is_admin).await,
+        ("GET", "") => read(&request, is_admin).await,
         ("POST", "") => {
             let publication = Publication {
                 content: request.get(&["content"]),
@@ -88,7 +85,7 @@ async fn configs(
                 beta_ips: request.get_or_header("betaIps"),
                 tag: request.get(&["tag"]),
             };
-            match Box::pin(api.publish(caller, &name, publication)).await {
+            match Box::pin(configs.publish(&name, publication)).await {
                 Err(error) if error.code() == ErrorCode::Conflict => {
                     let status = StatusCode::INTERNAL_SERVER_ERROR;
                     Ok(verbatim_failure(
@@ -102,47 +99,45 @@ async fn configs(
             }
         }
         ("DELETE", "") => {
-            Box::pin(api.remove(caller, &name, request.get(&["tag"]))).await?;
+            Box::pin(configs.remove(&name, request.get(&["tag"]))).await?;
             Ok(request.data(true.into()))
         }
         ("DELETE", "beta") => {
-            Box::pin(api.stop_gray(caller, &name, "")).await?;
+            Box::pin(configs.stop_gray(&name, "")).await?;
             Ok(result(&request, true.into()))
         }
-        ("DELETE", "batch") => Box::pin(remove_all(api, &request)).await,
+        ("DELETE", "batch") => Box::pin(remove_all(&request)).await,
         ("GET", "catalog") => {
-            let content = Box::pin(api.read(caller, &name, None)).await?;
+            let content = Box::pin(configs.read(&name, None)).await?;
             Ok(result(
                 &request,
                 json!(content.as_ref().map(|content| &content.fields)),
             ))
         }
-        ("POST", "listener") => Box::pin(listeners::poll(api, &request)).await,
-        ("GET", "listener") => Box::pin(listeners::list(api, &request)).await,
-        ("GET", "beta") => Box::pin(gray::beta(api, &request)).await,
-        ("GET", "list") => Ok(request.data(Box::pin(search::search(api, &request)).await?)),
+        ("POST", "listener") => Box::pin(listeners::poll(&request)).await,
+        ("GET", "listener") => Box::pin(listeners::list(&request)).await,
+        ("GET", "beta") => Box::pin(gray::beta(&request)).await,
+        ("GET", "list") => Ok(request.data(Box::pin(search::search(&request)).await?)),
         // The one route of v2 without an envelope.
         ("GET", "searchDetail") => {
-            let page = Box::pin(search::search(api, &request)).await?;
+            let page = Box::pin(search::search(&request)).await?;
             Ok((JSON, page.to_string()).into_response())
         }
-        ("GET", "export") => Box::pin(transfer::export(api, &request)).await,
-        ("POST", "import") => Box::pin(transfer::import(api, request)).await,
-        ("POST", "clone") => Box::pin(transfer::clone(api, request)).await,
+        ("GET", "export") => Box::pin(transfer::export(&request)).await,
+        ("POST", "import") => Box::pin(transfer::import(request)).await,
+        ("POST", "clone") => Box::pin(transfer::clone(request)).await,
         _ => Err(unsupported()),
     }
 }
 
-async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Response, Error> {
+async fn read(request: &Request<'_>, is_admin: bool) -> Result<Response, Error> {
     let (name, shows_all) = (request.name("dataId"), request.get(&["show"]) == "all");
     let (listener, tag) = match is_admin || shows_all {
         true => (None, ""),
         false => (listeners::listener(request), request.get(&["tag"])),
     };
-    let Some(content) = api
-        .read_tagged(&request.caller, &name, listener.as_ref(), tag)
-        .await?
-    else {
+    let configs = request.configs();
+    let Some(content) = configs.read_tagged(&name, listener.as_ref(), tag).await? else {
         return Ok(match shows_all && request.version == 1 {
             true => ().into_response(),
             false => verbatim_failure(
@@ -155,18 +150,15 @@ async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Respon
     };
     if shows_all || request.version == 3 {
         let key = config::key(&name)?;
-        return Ok(
-            request.json(within_budget(|| search::detail(&name, &key, &content).to_string()).await)
-        );
+        let detail = || search::detail(&name, &key, &content).to_string();
+        return Ok(request.json(within_budget(detail).await));
     }
     let mut response = match request.has_envelope() {
         true => request.json(within_budget(|| content.json.clone()).await),
         false => within_budget(|| content.text.clone()).await.into_response(),
     };
-    let (field, gray) = (
-        |name| content.fields.get(name).map(String::as_str),
-        content.gray.as_deref(),
-    );
+    let field = |name| content.fields.get(name).map(String::as_str);
+    let gray = content.gray.as_deref();
     for (name, value) in [
         ("content-md5", Some(&*content.md5)),
         ("config-type", field(TYPE)),
@@ -182,26 +174,21 @@ async fn read(api: &Api, request: &Request<'_>, is_admin: bool) -> Result<Respon
     Ok(response)
 }
 
-async fn remove_all(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
-    let (caller, ids) = (&request.caller, search::ids(request)?);
+async fn remove_all(request: &Request<'_>) -> Result<Response, Error> {
+    let (configs, ids) = (request.configs(), search::ids(request)?);
     if ids.is_empty() {
         return Err(invalid("give the configurations' 'ids' from a search"));
     }
-    let all = api.configs_by_id(caller, &ids).await?;
+    let all = configs.configs_by_id(&ids).await?;
     all.iter()
-        .try_for_each(|one| api.require_write(caller, &one.key))?;
+        .try_for_each(|one| configs.require_write(&one.key))?;
     for (done, one) in all.iter().enumerate() {
         let stopped = |error: Error| {
-            Error::new(
-                error.code(),
-                format!(
-                    "after {done} of {} deletions: {}",
-                    all.len(),
-                    error.message()
-                ),
-            )
+            let (count, why) = (all.len(), error.message());
+            let why = format!("after {done} of {count} deletions: {why}");
+            Error::new(error.code(), why)
         };
-        api.remove(caller, &one.name, "").await.map_err(stopped)?;
+        configs.remove(&one.name, "").await.map_err(stopped)?;
     }
     Ok(result(request, true.into()))
 }

@@ -10,17 +10,16 @@ use quorate_mapping::nacos::config::{self, APP, DATA_KEY, DESCRIPTION, TYPE};
 use quorate_proto::v1;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_service::Caller;
 use quorate_types::{Error, ErrorCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::routes::result;
 use super::search::Found;
-use super::{archive, search};
+use super::{Configs, archive, search};
 use crate::http::request::Request;
 use crate::names::Name;
-use crate::{Api, failed, invalid, signature};
+use crate::{failed, invalid, signature};
 
 const MAX_ZIP_BYTES: usize = 32 << 20;
 /// Maximum number of documents in one publication, which is one Raft entry.
@@ -43,14 +42,13 @@ struct Source {
 /// Reads the configurations as Nacos's clients get them, including inherited values. Returns each
 /// with its id.
 async fn items(
-    api: &Api,
-    caller: &Caller,
+    configs: &Configs<'_>,
     all: Vec<Found>,
     allows_secrets: bool,
 ) -> Result<Vec<(u64, Item)>, Error> {
     let (mut items, mut bytes) = (Vec::new(), 0);
     for Found { name, key, .. } in all {
-        let Some(content) = Box::pin(api.read(caller, &name, None)).await? else {
+        let Some(content) = Box::pin(configs.read(&name, None)).await? else {
             continue;
         };
         if content.has_secrets && !allows_secrets {
@@ -76,11 +74,11 @@ async fn items(
     Ok(items)
 }
 
-pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+pub(super) async fn export(request: &Request<'_>) -> Result<Response, Error> {
     let ids = search::ids(request)?;
     let (found, is_partial) = match ids.is_empty() {
-        true => search::selected(api, request).await?,
-        false => (api.configs_by_id(&request.caller, &ids).await?, true),
+        true => search::selected(request).await?,
+        false => (request.configs().configs_by_id(&ids).await?, true),
     };
     if found.is_empty() && is_partial {
         let why = "no configuration matches; check the namespace, and the user's right read-config";
@@ -94,7 +92,7 @@ pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response,
             "the ids are of several namespaces; export one at a time",
         ));
     }
-    let items = items(api, &request.caller, found, true).await?;
+    let items = items(&request.configs(), found, true).await?;
     let is_older_form = request.version == 1 && request.get(&["exportV2"]) != "true";
     let zip = away(move || {
         let files = export::write(
@@ -113,7 +111,7 @@ pub(super) async fn export(api: &Api, request: &Request<'_>) -> Result<Response,
     Ok((headers, zip.await.map_err(failed)?).into_response())
 }
 
-pub(super) async fn import(api: &Api, mut request: Request<'_>) -> Result<Response, Error> {
+pub(super) async fn import(mut request: Request<'_>) -> Result<Response, Error> {
     request.read_multipart(MAX_ZIP_BYTES).await?;
     let zip = request
         .file
@@ -130,7 +128,7 @@ pub(super) async fn import(api: &Api, mut request: Request<'_>) -> Result<Respon
             "the zip file has no entry that is named GROUP/DATA_ID",
         ));
     }
-    let mut report = store(api, &request, items, "import").await?;
+    let mut report = store(&request, items, "import").await?;
     if !unrecognized.is_empty() {
         report["unrecognizedCount"] = unrecognized.len().into();
         report["unrecognizedData"] = unrecognized
@@ -141,7 +139,7 @@ pub(super) async fn import(api: &Api, mut request: Request<'_>) -> Result<Respon
     Ok(result(&request, report))
 }
 
-pub(super) async fn clone(api: &Api, mut request: Request<'_>) -> Result<Response, Error> {
+pub(super) async fn clone(mut request: Request<'_>) -> Result<Response, Error> {
     let unreadable =
         || invalid(r#"send a JSON list such as [{"cfgId": ID}], with ids from a search"#);
     let given: Vec<Option<Source>> =
@@ -155,9 +153,9 @@ pub(super) async fn clone(api: &Api, mut request: Request<'_>) -> Result<Respons
         sources.entry(id.ok_or_else(unreadable)?).or_insert(one);
     }
     let ids = sources.keys().copied().collect();
-    let found = api.configs_by_id(&request.caller, &ids).await?;
+    let found = request.configs().configs_by_id(&ids).await?;
     let mut copies = Vec::new();
-    for (id, mut item) in items(api, &request.caller, found, false).await? {
+    for (id, mut item) in items(&request.configs(), found, false).await? {
         let given = |name: &Option<String>| name.clone().filter(|name| !name.trim().is_empty());
         item.group = given(&sources[&id].group).unwrap_or(item.group);
         item.data_id = given(&sources[&id].data_id).unwrap_or(item.data_id);
@@ -168,25 +166,18 @@ pub(super) async fn clone(api: &Api, mut request: Request<'_>) -> Result<Respons
     if copies.is_empty() {
         return Err(unreadable());
     }
-    Ok(result(
-        &request,
-        store(api, &request, copies, "clone").await?,
-    ))
+    let report = store(&request, copies, "clone").await?;
+    Ok(result(&request, report))
 }
 
 /// Applies the request's policy for configurations that exist, and returns Nacos's report.
-async fn store(
-    api: &Api,
-    request: &Request<'_>,
-    items: Vec<Item>,
-    reason: &str,
-) -> Result<Value, Error> {
-    let caller = &request.caller;
+async fn store(request: &Request<'_>, items: Vec<Item>, reason: &str) -> Result<Value, Error> {
+    let configs = request.configs();
     let policy = request.get(&["policy"]).to_ascii_uppercase();
     if !["", "ABORT", "SKIP", "OVERWRITE"].contains(&&*policy) {
         return Err(invalid("the policy must be ABORT, SKIP or OVERWRITE"));
     }
-    Box::pin(api.service.catch_up()).await;
+    Box::pin(configs.service.catch_up()).await;
     let (mut publications, mut skipped, mut conflict) = (Vec::new(), Vec::new(), None);
     for item in items {
         tokio::task::coop::consume_budget().await;
@@ -199,22 +190,21 @@ async fn store(
                 error.message()
             ))
         })?;
-        let document = api.service.local_config(caller, &key)?.unwrap_or_default();
-        let (exists, named) = (
-            document.current.is_some(),
-            json!({"dataId": name.name, "group": name.group}),
-        );
+        let document = configs.service.local_config(configs.caller, &key)?;
+        let document = document.unwrap_or_default();
+        let exists = document.current.is_some();
+        let named = json!({"dataId": name.name, "group": name.group});
         if conflict.is_some() || (exists && policy == "SKIP") {
             skipped.push(named);
         } else if exists && policy != "OVERWRITE" {
             conflict = Some(named);
-        } else if api
-            .is_served_already(caller, &name, &document, &item.content)
+        } else if configs
+            .is_served_already(&name, &document, &item.content)
             .await?
         {
             skipped.push(named);
         } else {
-            api.require_write(caller, &key)?;
+            configs.require_write(&key)?;
             publications.push(v1::ConfigPublication {
                 if_version: (policy != "OVERWRITE").then_some(0),
                 ..config::publication(&name, item.content, item.fields)?
@@ -226,14 +216,13 @@ async fn store(
     if let Some(conflict) = conflict {
         report["failData"] = json!([conflict]);
     }
-    publish_all(api, caller, publications, reason).await?;
+    publish_all(&configs, publications, reason).await?;
     Ok(report)
 }
 
 /// Checks all before it publishes any.
 async fn publish_all(
-    api: &Api,
-    caller: &Caller,
+    configs: &Configs<'_>,
     publications: Vec<v1::ConfigPublication>,
     reason: &str,
 ) -> Result<(), Error> {
@@ -256,7 +245,7 @@ async fn publish_all(
                 signature: signature(reason),
                 ..Default::default()
             };
-            Box::pin(api.service.publish_config(caller, request))
+            Box::pin(configs.service.publish_config(configs.caller, request))
                 .await
                 .map_err(failed)?;
         }

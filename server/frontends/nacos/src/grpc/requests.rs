@@ -12,7 +12,7 @@ use super::payload::{self, Fields, Members, Payload};
 use super::subscription::Subscription;
 use super::{FAILURES, Server};
 use crate::host::Kind;
-use crate::http::{MAX_MESSAGE, set_token};
+use crate::http::{message, set_token};
 use crate::lists::{Selection, page};
 use crate::{absent_if_probe, invalid, names, unidentified};
 
@@ -52,14 +52,7 @@ impl From<Error> for Failure {
             ErrorCode::Unavailable | ErrorCode::Timeout | ErrorCode::ResourceExhausted => 503,
             _ => 500,
         };
-        Self(
-            code,
-            format!(
-                "{}: {}",
-                error.code().name(),
-                printable(error.message(), MAX_MESSAGE)
-            ),
-        )
+        Self(code, message(&error))
     }
 }
 
@@ -114,12 +107,8 @@ impl Server {
             };
             let namespace = names::namespace(namespace.as_deref().unwrap_or_default());
             let mut headers = request.metadata.headers.iter();
-            set_token(
-                &mut caller,
-                headers
-                    .find(|(name, _)| name.eq_ignore_ascii_case("accessToken"))
-                    .map(|(_, token)| &**token),
-            );
+            let token = headers.find(|(name, _)| name.eq_ignore_ascii_case("accessToken"));
+            set_token(&mut caller, token.map(|(_, token)| &**token));
             caller.namespace = Some(namespace.as_ref().into());
             let caller = self
                 .api
@@ -182,42 +171,29 @@ impl Server {
             has_disabled: false,
         };
         let name = &selection.name;
+        let list_info = |hosts: &str, is_protected: bool| {
+            let time_ms = connection.clock.next();
+            info(&selection.service_info(&name.name, hosts, is_protected, time_ms))
+        };
         match class {
             "ServiceListRequest" => {
                 let all = api.service_names(caller, name).await?;
                 let members = Members::default().with("count", all.len());
-                return Ok(members.with(
-                    "serviceNames",
-                    page(
-                        all,
-                        fields.page_no.unwrap_or(1),
-                        fields.page_size.unwrap_or(usize::MAX),
-                    ),
-                ));
+                let size = fields.page_size.unwrap_or(usize::MAX);
+                let names = page(all, fields.page_no.unwrap_or(1), size);
+                return Ok(members.with("serviceNames", names));
             }
             "SubscribeServiceRequest" => {
                 let topic = Topic::Service(name.clone(), selection.clusters.clone());
                 let key = name
                     .possible_key()?
                     .filter(|_| fields.subscribe != Some(false));
-                let new = |key| {
-                    Subscription::new(
-                        api,
-                        connection,
-                        (user, caller.source),
-                        key,
-                        selection.clone(),
-                    )
-                };
+                let sender = (user, caller.source);
+                let new = |key| Subscription::new(api, connection, sender, key, selection.clone());
                 let Some(mut subscription) = absent_if_probe(key.map(new).transpose(), &name.name)?
                 else {
                     connection.unfollow(&topic);
-                    return Ok(info(&selection.service_info(
-                        &name.name,
-                        "[]",
-                        false,
-                        connection.clock.next(),
-                    )));
+                    return Ok(list_info("[]", false));
                 };
                 // If the view is incomplete, the request fails, and the list follows as a push.
                 let first = Box::pin(subscription.news()).await;
@@ -226,12 +202,8 @@ impl Server {
             }
             "ServiceQueryRequest" => {
                 let list = api.list(&user, name).await?;
-                return Ok(info(&selection.service_info(
-                    &name.name,
-                    &selection.hosts(&list),
-                    selection.is_protected(&list),
-                    connection.clock.next(),
-                )));
+                let hosts = selection.hosts(&list);
+                return Ok(list_info(&hosts, selection.is_protected(&list)));
             }
             _ => {}
         }

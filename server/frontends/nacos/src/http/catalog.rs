@@ -11,10 +11,10 @@ use super::request::{Request, paged};
 use super::services::{NOT_FOUND, rejection};
 use super::{unsupported, within_budget};
 use crate::host::Shown;
+use crate::invalid;
 use crate::lists::{self, page};
 use crate::names::{self, Name, PUBLIC};
 use crate::naming::services::{not_found, settings};
-use crate::{Api, invalid};
 
 /// Maximum size of a page of services with their instances.
 const MAX_PAGE_BYTES: usize = 16 << 20;
@@ -26,25 +26,19 @@ struct Service {
     hosts: Vec<Shown>,
 }
 
-pub(super) async fn route(
-    api: &Api,
-    path: &[&str],
-    request: &Request<'_>,
-) -> Result<Response, Error> {
+pub(super) async fn route(path: &[&str], request: &Request<'_>) -> Result<Response, Error> {
     let name = request.name("serviceName");
     let data = match (path, request.version) {
-        (["service", "list"], 3) | (["catalog", "services"], 1) => search(api, request).await?,
+        (["service", "list"], 3) | (["catalog", "services"], 1) => search(request).await?,
         (["service", "list"], version) => {
-            let (all, (number, size)) = (
-                api.service_names(&request.caller, &name).await?,
-                request.page(usize::MAX)?,
-            );
+            let all = request.api.service_names(&request.caller, &name).await?;
+            let (number, size) = request.page(usize::MAX)?;
             let field = if version == 1 { "doms" } else { "services" };
             json!({"count": all.len(), field: page(all, number, size)})
         }
-        (["service", "subscribers"], _) => subscribers(api, request, &name).await?,
+        (["service", "subscribers"], _) => subscribers(request, &name).await?,
         (["service"] | ["catalog", "service" | "instances"], version) => {
-            let service = Service::read(api, request, name).await?;
+            let service = Service::read(request, name).await?;
             match path {
                 [_, "instances"] if service.exists || version > 1 => service.instances(request)?,
                 [_] if service.exists => service.detail(version, false),
@@ -66,10 +60,11 @@ fn namespace(name: &Name) -> &str {
     }
 }
 
-async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
+async fn search(request: &Request<'_>) -> Result<Value, Error> {
     let has_empty = request.flag(&["hasIpCount", "ignoreEmptyService"])? != Some(true);
     let has_hosts = request.flag(&["withInstances"])? == Some(true);
-    let mut all = api
+    let mut all = request
+        .api
         .services(&request.caller, request.namespace(), has_empty)
         .await?;
     let [group, name] = ["groupNameParam", "serviceNameParam"]
@@ -85,7 +80,7 @@ async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
         (all.len(), request.page(usize::MAX)?, Vec::new(), 0);
     for name in page(all, number, size) {
         tokio::task::coop::consume_budget().await;
-        let service = Service::read(api, request, name).await?;
+        let service = Service::read(request, name).await?;
         let item = if has_hosts {
             service.detail(request.version, true)
         } else {
@@ -105,8 +100,9 @@ async fn search(api: &Api, request: &Request<'_>) -> Result<Value, Error> {
 }
 
 /// Lists a service's subscribers. As in Nacos, equal programs on one host are one subscriber.
-async fn subscribers(api: &Api, request: &Request<'_>, name: &Name) -> Result<Value, Error> {
-    let (total, named) = Box::pin(api.service.subscribers(&request.caller, &name.key()?)).await?;
+async fn subscribers(request: &Request<'_>, name: &Name) -> Result<Value, Error> {
+    let service = &request.api.service;
+    let (total, named) = Box::pin(service.subscribers(&request.caller, &name.key()?)).await?;
     let distinct = BTreeSet::from_iter(named.iter().map(|one| {
         // A client's name is `AGENT on OWN_IP at SOURCE_IP`, with fewer parts for an SDK.
         let (client, source) = one
@@ -141,14 +137,10 @@ async fn subscribers(api: &Api, request: &Request<'_>, name: &Name) -> Result<Va
 }
 
 impl Service {
-    async fn read(api: &Api, request: &Request<'_>, name: Name) -> Result<Self, Error> {
-        let hosts = Box::pin(lists::hosts(
-            &api.service.permit(&request.caller)?,
-            &name,
-            true,
-        ))
-        .await?;
-        let settings = settings(&api.server.catalog(), &name.key()?);
+    async fn read(request: &Request<'_>, name: Name) -> Result<Self, Error> {
+        let user = request.api.service.permit(&request.caller)?;
+        let hosts = Box::pin(lists::hosts(&user, &name, true)).await?;
+        let settings = settings(&request.api.server.catalog(), &name.key()?);
         Ok(Self {
             name,
             exists: settings.is_some() || !hosts.is_empty(),
@@ -166,10 +158,8 @@ impl Service {
     }
 
     fn summary(&self) -> Value {
-        let (healthy, all) = (
-            self.hosts.iter().filter(|one| one.healthy).count(),
-            self.hosts.len(),
-        );
+        let healthy = self.hosts.iter().filter(|one| one.healthy).count();
+        let all = self.hosts.len();
         json!({
             "name": self.name.name, "groupName": self.name.group, "clusterCount": self.clusters().len(), "ipCount": all,
             "healthyInstanceCount": healthy, "triggerFlag": self.settings.protects(healthy, all).to_string(),
@@ -234,10 +224,8 @@ impl Service {
                 ));
             }
         }
-        let (healthy, enabled) = (
-            request.flag(&["healthyOnly"])?,
-            request.flag(&["enabledOnly"])?,
-        );
+        let healthy = request.flag(&["healthyOnly"])?;
+        let enabled = request.flag(&["enabledOnly"])?;
         self.hosts
             .retain(|one| healthy != Some(!one.healthy) && enabled != Some(!one.enabled));
         let (number, size) = request.page(usize::MAX)?;

@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 use self::request::Request;
 use crate::{Api, configs, unidentified};
 
-pub(crate) const MAX_MESSAGE: usize = 1_024;
+const MAX_MESSAGE: usize = 1_024;
 pub(crate) const JSON: [(http::HeaderName, &str); 1] =
     [(CONTENT_TYPE, "application/json;charset=UTF-8")];
 /// A token's TTL in seconds. While authentication is off, clients log in this often, and so notice when it is turned
@@ -64,13 +64,8 @@ pub(crate) async fn handle(
         _ => 1,
     };
     let response = async {
-        route(
-            &api,
-            parts.method.as_str(),
-            &path,
-            Request::read(&parts, body, version).await?,
-        )
-        .await
+        let request = Request::read(&api, &parts, body, version).await?;
+        route(parts.method.as_str(), &path, request).await
     };
     Box::pin(response).await.unwrap_or_else(|error| {
         if error.code() == ErrorCode::Unimplemented {
@@ -81,12 +76,7 @@ pub(crate) async fn handle(
     })
 }
 
-async fn route(
-    api: &Arc<Api>,
-    method: &str,
-    path: &[&str],
-    mut request: Request<'_>,
-) -> Result<Response, Error> {
+async fn route(method: &str, path: &[&str], mut request: Request<'_>) -> Result<Response, Error> {
     match (method, path) {
         (
             "POST",
@@ -94,14 +84,14 @@ async fn route(
             | ["v1", "auth", "users", "login"]
             | ["v1", "auth", "login"],
         ) => {
-            return Box::pin(log_in(api, &request)).await;
+            return Box::pin(log_in(&request)).await;
         }
         (
             "GET",
             ["v1" | "v2", "console", "health", "liveness" | "readiness"]
             | ["v3", "admin", "core", "state", "liveness" | "readiness"],
         ) => {
-            if path.last() == Some(&"readiness") && !api.server.is_listing_complete() {
+            if path.last() == Some(&"readiness") && !request.api.server.is_listing_complete() {
                 return Err(Error::new(
                     ErrorCode::Unavailable,
                     "this member's view of the instances is incomplete",
@@ -118,27 +108,28 @@ async fn route(
         _ => {}
     }
     let is_beat = path.last() == Some(&"beat") || request.get(&["heartBeat"]) == "true";
-    request.identify(api, is_beat).await?;
+    request.identify(is_beat).await?;
     match path {
         ["v1" | "v2", "ns", rest @ ..] | ["v3", "client", "ns", rest @ ..] => {
-            Box::pin(naming::route(api, method, rest, &request, false)).await
+            Box::pin(naming::route(method, rest, &request, false)).await
         }
         ["v3", "admin", "ns", rest @ ..] => {
-            Box::pin(naming::route(api, method, rest, &request, true)).await
+            Box::pin(naming::route(method, rest, &request, true)).await
         }
-        _ => Box::pin(configs::routes::route(api, method, path, request)).await,
+        _ => Box::pin(configs::routes::route(method, path, request)).await,
     }
 }
 
-async fn log_in(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+async fn log_in(request: &Request<'_>) -> Result<Response, Error> {
     let (name, password) = request.login();
     let (mut token, mut seconds) = ("none".to_owned(), OPEN_TOKEN_TTL);
-    if !api.service.is_auth_enabled() {
+    if !request.api.service.is_auth_enabled() {
         // Another member may just have enabled it.
-        api.service.catch_up().await;
+        request.api.service.catch_up().await;
     }
-    if api.service.is_auth_enabled() {
-        let (given, lifetime) = api
+    if request.api.service.is_auth_enabled() {
+        let (given, lifetime) = request
+            .api
             .service
             .log_in(&request.caller, name.clone(), password)
             .await
@@ -198,19 +189,16 @@ fn failure(error: &Error, has_envelope: bool) -> Response {
 
 /// `code` is Nacos's, for the envelope.
 fn failure_with(status: StatusCode, code: u32, error: &Error, has_envelope: bool) -> Response {
-    let message = format!(
-        "{}: {}",
-        error.code().name(),
-        printable(error.message(), MAX_MESSAGE)
-    );
+    let message = message(error);
+    let pause = retry_after(error);
     match has_envelope {
-        true => (
-            status,
-            retry_after(error),
-            JSON,
-            envelope(code, &message, "null"),
-        )
-            .into_response(),
-        false => (status, retry_after(error), message + "\n").into_response(),
+        true => (status, pause, JSON, envelope(code, &message, "null")).into_response(),
+        false => (status, pause, message + "\n").into_response(),
     }
+}
+
+/// An error as both protocols report it.
+pub(crate) fn message(error: &Error) -> String {
+    let text = printable(error.message(), MAX_MESSAGE);
+    format!("{}: {text}", error.code().name())
 }

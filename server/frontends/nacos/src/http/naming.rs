@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use super::request::Request;
 use super::{JSON, catalog, envelope, services, unsupported, within_budget};
 use crate::host::{self, DEFAULT_BEAT_INTERVAL_MS, Host, Kind, MAX_WEIGHT};
+use crate::invalid;
 use crate::lists::{self, Selection};
 use crate::naming::updates::no_instance;
-use crate::{Api, invalid};
 
 const BEAT_ACCEPTED: u32 = 10_200;
 /// The response codes that make the client register again, in v1 and in v3.
@@ -22,13 +22,12 @@ const BEAT_UNKNOWN: u32 = 20_404;
 const INSTANCE_NOT_FOUND: u32 = 21_003;
 
 pub(super) async fn route(
-    api: &Api,
     method: &str,
     path: &[&str],
     request: &Request<'_>,
     is_admin: bool,
 ) -> Result<Response, Error> {
-    let (caller, name) = (&request.caller, request.name("serviceName"));
+    let (api, caller, name) = (request.api, &request.caller, request.name("serviceName"));
     let kind = if request.flag(&["ephemeral"])? == Some(false) {
         Kind::Persistent
     } else {
@@ -79,7 +78,7 @@ pub(super) async fn route(
             }
             return Ok(request.data(detail));
         }
-        ("PUT", ["instance", "beat"]) => return Box::pin(beat(api, request)).await,
+        ("PUT", ["instance", "beat"]) => return Box::pin(beat(request)).await,
         ("POST", ["instance"]) if request.flag(&["heartBeat"])? == Some(true) => {
             let (service, mut host) = (name.key()?, host(request)?);
             if api
@@ -113,10 +112,10 @@ pub(super) async fn route(
             }
         }
         ("PUT", ["instance", "metadata", "batch"]) => {
-            return Box::pin(update_batch(api, request, Edit::Add)).await;
+            return Box::pin(update_batch(request, Edit::Add)).await;
         }
         ("DELETE", ["instance", "metadata", "batch"]) => {
-            return Box::pin(update_batch(api, request, Edit::Remove)).await;
+            return Box::pin(update_batch(request, Edit::Remove)).await;
         }
         ("PUT", ["health"] | ["health", "instance"]) => {
             let is_healthy = request
@@ -126,16 +125,16 @@ pub(super) async fn route(
             Box::pin(api.naming(caller, &service).set_health(&host, is_healthy)).await?;
         }
         ("POST" | "PUT" | "DELETE", ["service"]) => {
-            return Box::pin(services::change(api, method, request)).await;
+            return Box::pin(services::change(method, request)).await;
         }
-        ("PUT", ["cluster"]) => return Box::pin(services::change_cluster(api, request)).await,
-        ("GET", _) => return Box::pin(catalog::route(api, path, request)).await,
+        ("PUT", ["cluster"]) => return Box::pin(services::change_cluster(request)).await,
+        ("GET", _) => return Box::pin(catalog::route(path, request)).await,
         _ => return Err(unsupported()),
     }
     Ok(request.done("ok"))
 }
 
-async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Response, Error> {
+async fn update_batch(request: &Request<'_>, edit: Edit) -> Result<Response, Error> {
     let wanted: Vec<Host> = match request.get(&["instances"]) {
         "" => Vec::new(),
         text => serde_json::from_str(text).map_err(|error| {
@@ -153,7 +152,7 @@ async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Re
         ..Change::default()
     };
     let service = request.name("serviceName").key()?;
-    let naming = api.naming(&request.caller, &service);
+    let naming = request.api.naming(&request.caller, &service);
     let updated = naming.update_batch(&wanted, &change).await?;
     let updated = Vec::from_iter(updated.iter().map(|one| {
         let kind = if host::is_persistent(&one.metadata) {
@@ -171,12 +170,10 @@ async fn update_batch(api: &Api, request: &Request<'_>, edit: Edit) -> Result<Re
 }
 
 /// A beat that describes its instance registers it if it is unknown.
-async fn beat(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+async fn beat(request: &Request<'_>) -> Result<Response, Error> {
     let service = request.name("serviceName").key()?;
-    let naming = api.naming(&request.caller, &service);
-    let described = Some(request.get(&["beat"]))
-        .filter(|text| !text.is_empty())
-        .map(serde_json::from_str::<Host>);
+    let naming = request.api.naming(&request.caller, &service);
+    let described = request.text(&["beat"]).map(serde_json::from_str::<Host>);
     let mut described = described
         .transpose()
         .map_err(|error| invalid(format!("invalid beat: {error}")))?;
@@ -219,7 +216,7 @@ fn described(request: &Request<'_>) -> Result<Host, Error> {
 }
 
 fn host(request: &Request<'_>) -> Result<Host, Error> {
-    let text = |names: &[&str]| Some(request.get(names).to_owned()).filter(|text| !text.is_empty());
+    let text = |names: &[&str]| request.text(names).map(str::to_owned);
     Ok(Host {
         instance_id: None,
         ip: text(&["ip"]),

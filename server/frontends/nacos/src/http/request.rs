@@ -1,6 +1,7 @@
 //! The caller and the parameters of a request, which may be in the query or in a form. Unknown ones are ignored, as in Nacos.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::response::{IntoResponse, Response};
@@ -14,6 +15,7 @@ use quorate_types::{Error, input};
 use serde_json::Value;
 
 use super::{JSON, envelope, set_token};
+use crate::configs::Configs;
 use crate::names::{self, Name};
 use crate::{Api, invalid, unidentified};
 
@@ -22,6 +24,7 @@ const MAX_FORM_BYTES: usize = 4 << 20;
 const MAX_PARAMETERS: usize = 100;
 
 pub(crate) struct Request<'a> {
+    pub(crate) api: &'a Arc<Api>,
     parts: &'a Parts,
     parameters: Vec<(String, String)>,
     pub(crate) caller: Caller,
@@ -34,8 +37,14 @@ pub(crate) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub(crate) async fn read(parts: &'a Parts, body: Body, version: u8) -> Result<Self, Error> {
+    pub(crate) async fn read(
+        api: &'a Arc<Api>,
+        parts: &'a Parts,
+        body: Body,
+        version: u8,
+    ) -> Result<Self, Error> {
         let mut request = Self {
+            api,
             parts,
             parameters: Vec::new(),
             caller: caller::from_headers(&parts.headers),
@@ -63,11 +72,8 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) async fn read_body(&mut self) -> Result<Bytes, Error> {
-        let read = to_bytes(
-            self.body.get_mut().take().unwrap_or_default(),
-            MAX_FORM_BYTES,
-        )
-        .await;
+        let body = self.body.get_mut().take().unwrap_or_default();
+        let read = to_bytes(body, MAX_FORM_BYTES).await;
         read.map_err(|_| invalid(format!("a form has at most {} MiB", MAX_FORM_BYTES >> 20)))
     }
 
@@ -109,7 +115,7 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    pub(crate) async fn identify(&mut self, api: &Api, is_beat: bool) -> Result<(), Error> {
+    pub(crate) async fn identify(&mut self, is_beat: bool) -> Result<(), Error> {
         let mut caller = std::mem::take(&mut self.caller);
         set_token(&mut caller, Some(self.get_or_header("accessToken")));
         caller.namespace = Some(names::namespace(self.namespace()).as_ref().into());
@@ -119,13 +125,14 @@ impl<'a> Request<'a> {
         // Node's clients do not log in, and send the password with each request.
         let login = Some(self.login())
             .filter(|(user, _)| !user.is_empty() && !caller.credentials.has_token());
-        self.caller = Box::pin(
-            api.service
-                .identify(&caller, login.or_else(|| basic(&self.parts.headers))),
-        )
-        .await
-        .map_err(unidentified)?;
+        let login = login.or_else(|| basic(&self.parts.headers));
+        let known = Box::pin(self.api.service.identify(&caller, login)).await;
+        self.caller = known.map_err(unidentified)?;
         Ok(())
+    }
+
+    pub(crate) fn configs(&self) -> Configs<'_> {
+        self.api.configs(&self.caller)
     }
 
     /// The user and the password among the parameters.
@@ -143,6 +150,11 @@ impl<'a> Request<'a> {
             .iter()
             .find(|(name, value)| !value.is_empty() && names.contains(&name.as_str()));
         given.map_or("", |(_, value)| value)
+    }
+
+    /// The same; `None` if none has.
+    pub(crate) fn text(&self, names: &[&str]) -> Option<&str> {
+        Some(self.get(names)).filter(|text| !text.is_empty())
     }
 
     /// A parameter's value, even if it is empty.
@@ -166,27 +178,18 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) fn get_or_header(&self, name: &str) -> &str {
-        Some(self.get(&[name]))
-            .filter(|value| !value.is_empty())
-            .unwrap_or_else(|| self.header(name))
+        self.text(&[name]).unwrap_or_else(|| self.header(name))
     }
 
     pub(crate) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Error> {
         let text = Some(self.get(&[name]).trim()).filter(|text| !text.is_empty());
-        text.map(|text| {
-            text.parse()
-                .map_err(|_| invalid(format!("'{name}' is not a number in its range")))
-        })
-        .transpose()
+        let number = text.map(str::parse).transpose();
+        number.map_err(|_| invalid(format!("'{name}' is not a number in its range")))
     }
 
     pub(crate) fn flag(&self, names: &[&str]) -> Result<Option<bool>, Error> {
-        let text = Some(self.get(names)).filter(|text| !text.is_empty());
-        text.map(|text| {
-            input::boolean(text)
-                .map_err(|_| invalid(format!("'{}' must be true or false", names[0])))
-        })
-        .transpose()
+        let flag = self.text(names).map(input::boolean).transpose();
+        flag.map_err(|_| invalid(format!("'{}' must be true or false", names[0])))
     }
 
     pub(crate) fn namespace(&self) -> &str {
@@ -216,15 +219,10 @@ impl<'a> Request<'a> {
 
     /// A response with this JSON.
     pub(crate) fn json(&self, data: String) -> Response {
-        (
-            JSON,
-            if self.has_envelope() {
-                envelope(0, "success", &data)
-            } else {
-                data
-            },
-        )
-            .into_response()
+        match self.has_envelope() {
+            true => (JSON, envelope(0, "success", &data)).into_response(),
+            false => (JSON, data).into_response(),
+        }
     }
 
     pub(crate) fn data(&self, data: Value) -> Response {

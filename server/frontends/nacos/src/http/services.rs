@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::request::Request;
 use super::{failure_with, naming};
 use crate::naming::services::not_found;
-use crate::{Api, host, invalid};
+use crate::{host, invalid};
 
 const ALREADY_EXISTS: u32 = 21_007;
 pub(super) const NOT_FOUND: u32 = 21_008;
@@ -68,14 +68,10 @@ fn implicit() -> Settings {
     }
 }
 
-pub(super) async fn change(
-    api: &Api,
-    method: &str,
-    request: &Request<'_>,
-) -> Result<Response, Error> {
+pub(super) async fn change(method: &str, request: &Request<'_>) -> Result<Response, Error> {
     let name = request.name("serviceName");
     let key = name.key()?;
-    let naming = api.naming(&request.caller, &key);
+    let naming = request.api.naming(&request.caller, &key);
     let right = naming.right_to_write()?;
     check_selector(request.get(&["selector"]))?;
     let protect_threshold = match request.number::<f64>("protectThreshold")? {
@@ -119,17 +115,15 @@ pub(super) async fn change(
 
 /// Changes a cluster's settings. They decide what the servers' probes request, so this needs the right to
 /// operate.
-pub(super) async fn change_cluster(api: &Api, request: &Request<'_>) -> Result<Response, Error> {
+pub(super) async fn change_cluster(request: &Request<'_>) -> Result<Response, Error> {
     let name = request.name("serviceName");
     let key = name.key()?;
-    let naming = api.naming(&request.caller, &key);
+    let naming = request.api.naming(&request.caller, &key);
     naming.require(Operate)?;
     let missing = || {
         invalid("the request needs clusterName, checkPort, useInstancePort4Check and healthChecker")
     };
-    let cluster_name = Some(request.get(&["clusterName"]))
-        .filter(|name| !name.is_empty())
-        .ok_or_else(missing)?;
+    let cluster_name = request.text(&["clusterName"]).ok_or_else(missing)?;
     let cluster = Cluster {
         check_port: request.number("checkPort")?.ok_or_else(missing)?,
         uses_instance_port: request
