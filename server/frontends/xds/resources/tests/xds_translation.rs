@@ -228,7 +228,7 @@ fn an_instance_changes_only_the_endpoints_of_its_clusters() {
         let [before, after] =
             [3, 4].map(|count| translated(&policy, &instances[..count], &profile));
         assert_eq!(before.routes, after.routes);
-        let pairs = before.resources().zip(after.resources());
+        let pairs = encoded(&before).zip(encoded(&after));
         let changed = pairs.filter(|(before, after)| before != after);
         let changed: Vec<_> = changed
             .map(|(it, _)| format!("{:?} {}", it.kind, it.name))
@@ -675,4 +675,13 @@ fn maglev_hashes_the_policys_header_after_its_own() {
         let places = ["quorate-hash", "x-user"].map(|name| hashed.find(name).unwrap());
         assert!(places.is_sorted());
     }
+}
+
+/// The clusters and their endpoints, encoded.
+fn encoded(translation: &quorate_xds::Translation) -> impl Iterator<Item = quorate_xds::Resource> {
+    use quorate_xds::{Kind, Resource};
+    let clusters = translation.clusters.iter();
+    let clusters = clusters.map(|it| Resource::new(Kind::Cluster, &it.name, it));
+    let endpoints = translation.endpoints.iter();
+    clusters.chain(endpoints.map(|it| Resource::new(Kind::Endpoints, &it.cluster_name, it)))
 }

@@ -36,15 +36,11 @@ pub(crate) fn changed(before: &Catalog, now: &Catalog) -> bool {
 }
 
 /// Stores a gateway. `Permitted::amend` checks the limits, since it knows the user.
-pub(crate) fn put(
-    catalog: &Catalog,
-    key: &ServiceKey,
-    gateway: &Gateway,
-) -> Result<Amendment, Error> {
-    Ok(Amendment {
+pub(crate) fn put(catalog: &Catalog, key: &ServiceKey, gateway: &Gateway) -> Amendment {
+    Amendment {
         put: vec![document(name(key), gateway)],
         ..catalog::unchanged(catalog)
-    })
+    }
 }
 
 pub(crate) fn delete(catalog: &Catalog, key: &ServiceKey) -> Amendment {

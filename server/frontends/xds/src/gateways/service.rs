@@ -28,11 +28,11 @@ impl GatewayService {
     ) -> Result<ApplyGatewayResponse, ServiceError> {
         let user = self.admit_gateways(caller).await?;
         // The text of a user without any right is not parsed.
-        user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        user.admit_listing(ALL_NAMESPACES)?;
         let (text, namespace) = (request.text, request.namespace);
         let parse = move || gateway::parse(&text, &namespace).map_err(Error::from);
         let new = away(move || parse().map_err(from_error)).await?;
-        let key = ServiceKey::new(&new.namespace, &new.name).map_err(from_error)?;
+        let key = ServiceKey::new(&new.namespace, &new.name)?;
         let plan = |catalog: &Catalog| {
             let old = gateways::get(catalog, &key).unwrap_or_default();
             let changed = old.text != new.text;
@@ -42,10 +42,7 @@ impl GatewayService {
             };
             let amendment = changed.then(|| gateways::put(catalog, &key, &gateway));
             let gateway = Some(gateway);
-            Ok((
-                amendment.transpose()?,
-                ApplyGatewayResponse { gateway, changed },
-            ))
+            Ok((amendment, ApplyGatewayResponse { gateway, changed }))
         };
         change(&user, ("apply", &key), request.author, plan).await
     }
@@ -56,7 +53,7 @@ impl GatewayService {
         request: DeleteGatewayRequest,
     ) -> Result<Gateway, ServiceError> {
         let user = self.admit_gateways(caller).await?;
-        let key = ServiceKey::new(&request.namespace, &request.name).map_err(from_error)?;
+        let key = ServiceKey::new(&request.namespace, &request.name)?;
         let plan = |catalog: &Catalog| {
             let old = gateways::require(catalog, &key)?;
             Ok((Some(gateways::delete(catalog, &key)), old))
@@ -70,10 +67,9 @@ impl GatewayService {
         request: GetGatewayRequest,
     ) -> Result<Gateway, ServiceError> {
         let user = self.admit_gateways(caller).await?;
-        let key = ServiceKey::new(&request.namespace, &request.name).map_err(from_error)?;
-        user.require(&key, ServiceRight::Discover)
-            .and_then(|()| gateways::require(&self.server.catalog(), &key))
-            .map_err(from_error)
+        let key = ServiceKey::new(&request.namespace, &request.name)?;
+        user.require(&key, ServiceRight::Discover)?;
+        Ok(gateways::require(&self.server.catalog(), &key)?)
     }
 
     pub(crate) async fn list_gateways(
@@ -82,7 +78,7 @@ impl GatewayService {
         _request: ListGatewaysRequest,
     ) -> Result<ListGatewaysResponse, ServiceError> {
         let user = self.admit_gateways(caller).await?;
-        let filtered = user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let filtered = user.admit_listing(ALL_NAMESPACES)?;
         let stored = self.server.catalog();
         let mut gateways = away(move || Ok(gateways::all(&stored))).await?;
         gateways.retain_mut(|gateway| {
@@ -109,8 +105,7 @@ async fn change<T>(
     author: Option<Author>,
     plan: impl Fn(&Catalog) -> Result<(Option<Amendment>, T), Error>,
 ) -> Result<T, ServiceError> {
-    user.require(key, ServiceRight::Operate)
-        .map_err(from_error)?;
+    user.require(key, ServiceRight::Operate)?;
     let Author { by, why } = author.unwrap_or_default();
     let signature = v1::Signature {
         by,

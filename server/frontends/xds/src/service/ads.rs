@@ -99,11 +99,8 @@ impl Ads {
         let listed = node::services(&node).map_err(from_error)?;
         // Envoy adds `x-forwarded-for` to its own requests, which hides `caller.source`.
         let address = caller.login_source.address;
-        let holder = user.holder(
-            caller_of(&profile)
-                .as_ref()
-                .map_or("", ServiceKey::namespace),
-        );
+        let own_service = caller_of(&profile);
+        let holder = user.holder(own_service.as_ref().map_or("", ServiceKey::namespace));
         let clients = &server.shared.clients;
         let client = clients.add(
             &node,
@@ -114,15 +111,13 @@ impl Ads {
         );
         let client = client.map_err(from_error)?;
         let gaps = crate::gaps::of_client(profile.dialect);
-        let consumer = user.consumer(&client.name(), address, caller_of(&profile), gaps);
+        let consumer = user.consumer(&client.name(), address, own_service, gaps);
         let mut services = Services::new(server.clone(), user.clone(), profile, consumer, holder);
 
         let requests = stream::iter([Ok(first)]).chain(requests);
-        let requests = requests.map(|request| {
-            request.map_or_else(
-                |error| Event::End(error.into()),
-                |one| Event::Request(Box::new(one)),
-            )
+        let requests = requests.map(|request| match request {
+            Ok(request) => Event::Request(Box::new(request)),
+            Err(error) => Event::End(error.into()),
         });
         let closed = stream::once(async { Event::End(Status::ok("")) });
         let stopping = user
@@ -136,11 +131,8 @@ impl Ads {
         events.push(stopping.into_stream().boxed());
         events.push(rights.map(|()| Event::Recheck).boxed());
         if role.as_ref().is_some_and(|role| role.gateway().is_some()) {
-            events.push(
-                WatchStream::new(catalog.clone())
-                    .map(|_| Event::Recheck)
-                    .boxed(),
-            );
+            let changes = WatchStream::new(catalog.clone());
+            events.push(changes.map(|_| Event::Recheck).boxed());
         }
         Ok(Self {
             server,
@@ -275,12 +267,9 @@ impl Ads {
         }
         if has_new_rights {
             self.changed.extend(self.own_service().cloned());
-            self.changed.extend(
-                self.client
-                    .stream()
-                    .services()
-                    .map(|(service, _)| service.clone()),
-            );
+            let stream = self.client.stream();
+            let used = stream.services().map(|(service, _)| service.clone());
+            self.changed.extend(used);
         }
         Ok(())
     }

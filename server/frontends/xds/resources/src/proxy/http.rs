@@ -15,6 +15,7 @@ use crate::proto::core::{
 };
 use crate::proto::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
 use crate::proto::envoy::config::accesslog::v3::{AccessLogFilter, ResponseFlagFilter};
+use crate::proto::envoy::extensions::filters::http::router::v3::Router;
 use crate::proto::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use crate::proto::hcm::http_connection_manager::{RouteSpecifier, UpgradeConfig};
 use crate::proto::hcm::{
@@ -75,10 +76,7 @@ pub(crate) fn manager(name: &str, mut filters: Vec<HttpFilter>) -> HttpConnectio
     filters.push(router());
     HttpConnectionManager {
         stat_prefix: name.trim_start_matches('@').to_owned(),
-        route_specifier: Some(RouteSpecifier::Rds(Rds {
-            config_source: Some(ads()),
-            route_config_name: name.to_owned(),
-        })),
+        route_specifier: Some(rds(name.to_owned())),
         http_filters: filters,
         http_protocol_options: Some(Http1ProtocolOptions {
             accept_http_10: true,
@@ -163,4 +161,27 @@ pub(crate) fn unavailable(body: &str) -> Route {
 pub(crate) fn inline(text: &str) -> DataSource {
     let specifier = Some(Specifier::InlineString(text.to_owned()));
     DataSource { specifier }
+}
+
+/// The filter that must come last in a connection manager.
+pub(crate) fn router() -> HttpFilter {
+    filter("envoy.filters.http.router", &Router {})
+}
+
+/// Refers to a route configuration on the same ADS stream.
+pub(crate) fn rds(route_config_name: String) -> RouteSpecifier {
+    RouteSpecifier::Rds(Rds {
+        config_source: Some(ads()),
+        route_config_name,
+    })
+}
+
+/// A virtual host for every domain.
+pub(crate) fn any_host(name: &str, routes: Vec<Route>) -> VirtualHost {
+    VirtualHost {
+        name: name.to_owned(),
+        domains: vec!["*".to_owned()],
+        routes,
+        ..VirtualHost::default()
+    }
 }

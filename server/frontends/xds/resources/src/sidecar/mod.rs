@@ -26,7 +26,7 @@ use crate::proto::envoy::extensions::filters::http::lua::v3::Lua;
 use crate::proto::hcm::HttpConnectionManager;
 use crate::proto::route::route::Action;
 use crate::proto::route::route_action::ClusterSpecifier;
-use crate::proto::route::{Route, RouteAction, VirtualHost};
+use crate::proto::route::{Route, RouteAction};
 use crate::proxy::{Inputs, UpstreamRoutes, http, tls};
 use crate::translate::{cluster, endpoints};
 use crate::{Kind, Resource, cost};
@@ -85,7 +85,7 @@ pub(crate) fn resources(
     for (service, address) in &settings.upstreams {
         let name = format!("@outbound/{}", qualified_name(service));
         let chain = http::chain(&http::manager(&name, Vec::new()), None);
-        let host = any_host(upstreams.routes_of(Some(service)).into_owned());
+        let host = http::any_host("any", upstreams.routes_of(Some(service)).into_owned());
         resources.push(http::listener(&name, *address, vec![chain]));
         resources.push(http::routes(&name, vec![host]));
     }
@@ -130,7 +130,7 @@ fn inbound_routes(settings: &Settings, inputs: &Inputs<'_>) -> Resource {
         request_headers_to_remove: limits::HEADERS.map(str::to_owned).into(),
         ..http::catch_all(Action::Route(forward))
     };
-    http::routes(INBOUND, vec![any_host(vec![route])])
+    http::routes(INBOUND, vec![http::any_host("any", vec![route])])
 }
 
 fn program(settings: &Settings, policy: &Policy) -> Resource {
@@ -167,13 +167,4 @@ fn program(settings: &Settings, policy: &Policy) -> Resource {
         program.typed_extension_protocol_options = cluster::http_options(true, Vec::new());
     }
     Resource::new(Kind::Cluster, PROGRAM, &program)
-}
-
-fn any_host(routes: Vec<Route>) -> VirtualHost {
-    VirtualHost {
-        name: "any".to_owned(),
-        domains: vec!["*".to_owned()],
-        routes,
-        ..VirtualHost::default()
-    }
 }

@@ -13,7 +13,7 @@
 pub(crate) mod cluster;
 pub(crate) mod endpoints;
 mod groups;
-pub(crate) mod listener;
+mod listener;
 pub(crate) mod matching;
 pub(crate) mod retries;
 mod routes;
@@ -26,7 +26,7 @@ use crate::name::{ClusterName, Group};
 use crate::proto::cluster::Cluster;
 use crate::proto::endpoint::ClusterLoadAssignment;
 use crate::proto::route::Route;
-use crate::{Dialect, Kind, Profile, Resource};
+use crate::{Dialect, Profile};
 
 pub use groups::MAX_LANES;
 pub use listener::api_listener;
@@ -44,16 +44,6 @@ pub struct Translation {
     pub routes: Vec<Route>,
     /// Describes the instances, lanes and protocols that this client cannot be given, in at most four sentences.
     pub omitted: Vec<String>,
-}
-
-impl Translation {
-    /// The clusters and their endpoints, encoded.
-    pub fn resources(&self) -> impl Iterator<Item = Resource> {
-        let clusters = (self.clusters.iter()).map(|it| Resource::new(Kind::Cluster, &it.name, it));
-        let endpoints =
-            (self.endpoints.iter()).map(|it| Resource::new(Kind::Endpoints, &it.cluster_name, it));
-        clusters.chain(endpoints)
-    }
 }
 
 /// The inputs that all parts of a translation read.

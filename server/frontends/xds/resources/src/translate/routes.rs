@@ -19,7 +19,7 @@ use crate::proto::route::route_action::{ClusterSpecifier, HashPolicy, MaxStreamD
 use crate::proto::route::weighted_cluster::{ClusterWeight, RandomValueSpecifier};
 use crate::proto::route::{
     DirectResponseAction, HeaderMatcher, RetryPolicy, Route, RouteAction, RouteConfiguration,
-    RouteMatch, VirtualHost, WeightedCluster,
+    RouteMatch, WeightedCluster,
 };
 use crate::proxy::http;
 use crate::{Dialect, Kind, Resource, responses};
@@ -44,12 +44,7 @@ type Sizes<'a> = BTreeMap<&'a Group, Vec<u32>>;
 pub fn route_configuration(name: &str, routes: Vec<Route>) -> Resource {
     let configuration = RouteConfiguration {
         name: name.to_owned(),
-        virtual_hosts: vec![VirtualHost {
-            name: name.to_owned(),
-            domains: vec!["*".to_owned()],
-            routes,
-            ..VirtualHost::default()
-        }],
+        virtual_hosts: vec![http::any_host(name, routes)],
         ..RouteConfiguration::default()
     };
     Resource::new(Kind::Routes, name, &configuration)
