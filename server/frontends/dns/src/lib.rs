@@ -57,26 +57,9 @@ impl FrontEnd for Dns {
             );
             return Err(Failure::new(Exit::Usage, why));
         }
-        let (user, is_edge) = (self.settings.user().or(own), host.server.is_edge());
-        let caller = host.server.caller_named(user);
-        let responder = Responder::new(
-            &self.settings,
-            host.service.registry().clone(),
-            host.consul_names.clone(),
-            caller,
-            user,
-            is_edge,
-        );
+        let responder = Responder::new(&self.settings, host);
         // An edge node starts again on the same sockets when its cluster is replaced.
-        let threads = self
-            .sockets
-            .serve(
-                responder,
-                host.config.client_threads,
-                &host.connections,
-                host.may_serve.clone(),
-            )
-            .map_err(no_resources)?;
+        let threads = self.sockets.serve(responder, host).map_err(no_resources)?;
         host.addresses.push(("dns", threads.addresses.clone()));
         self.threads = Some(threads);
         Ok(())

@@ -8,7 +8,7 @@ use std::io;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 
-use quorate_server_api::connection_limit::ConnectionLimit;
+use quorate_server_api::Host;
 use quorate_server_api::listening::{Listening, SocketOptions, bind};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_config::ListenAddress;
@@ -45,17 +45,11 @@ impl DnsSockets {
         self.0.iter().filter_map(|(tcp, _)| tcp.address)
     }
 
-    /// Starts the threads, which read queries once `may_serve` resolves. TCP connections count among `connections`.
+    /// Starts the threads, which read queries once the host may serve. TCP connections count among its connections.
     ///
     /// # Errors
     /// When the system gives no more threads or file descriptors.
-    pub(crate) fn serve(
-        &self,
-        responder: Responder,
-        client_threads: usize,
-        connections: &Arc<ConnectionLimit>,
-        may_serve: impl Future<Output: Send> + Send + 'static,
-    ) -> io::Result<DnsThreads> {
+    pub(crate) fn serve(&self, responder: Responder, host: &Host<'_>) -> io::Result<DnsThreads> {
         let mut threads = DnsThreads {
             runtime: None,
             addresses: self.addresses().collect(),
@@ -63,7 +57,7 @@ impl DnsSockets {
         if self.0.is_empty() {
             return Ok(threads);
         }
-        let count = client_threads.clamp(1, MAX_THREADS);
+        let count = host.config.client_threads.clamp(1, MAX_THREADS);
         let mut builder = Builder::new_multi_thread();
         builder
             .worker_threads(count)
@@ -78,7 +72,8 @@ impl DnsSockets {
                 Arc::new(tokio::net::UdpSocket::from_std(udp.try_clone()?)?),
             ));
         }
-        let (responder, limits) = (Arc::new(responder), tcp::Limits::within(connections));
+        let (responder, limits) = (Arc::new(responder), tcp::Limits::within(&host.connections));
+        let may_serve = host.may_serve.clone();
         tracing::info!(addresses = ?threads.addresses, "listening for DNS queries");
         runtime.spawn(async move {
             may_serve.await;

@@ -44,24 +44,19 @@ pub(crate) struct Responder {
 }
 
 impl Responder {
-    pub(crate) fn new(
-        settings: &DnsArguments,
-        registry: RegistryService,
-        consul: Arc<OnceLock<Box<dyn ConsulNames>>>,
-        caller: Caller,
-        user: Option<&str>,
-        is_edge: bool,
-    ) -> Self {
+    pub(crate) fn new(settings: &DnsArguments, host: &quorate_server_api::Host<'_>) -> Self {
+        let user = settings.user().or(host.edge_user.as_deref());
+        let (registry, caller) = (host.service.registry(), host.server.caller_named(user));
         Self {
             zone: settings.zone(),
             spellings: Spellings::new(registry.clone(), caller.clone()),
-            registry,
-            consul,
+            registry: registry.clone(),
+            consul: host.consul_names.clone(),
             caller,
             cache: Cache::default(),
             resolver: Resolver::new(settings.resolver()),
             user: user.map(str::to_owned),
-            is_edge,
+            is_edge: host.server.is_edge(),
             last_warning: Mutex::new(None),
         }
     }
