@@ -26,6 +26,8 @@ use crate::{PORT, invalid, xml};
 
 const MAX_BATCH_BYTES: usize = 8 << 20;
 const JSON: &str = "application/json";
+/// Marks a peer's request.
+const REPLICATION: HeaderName = HeaderName::from_static("x-netflix-discovery-replication");
 
 pub(crate) fn routes(directory: Arc<Directory>, browsers: &Arc<BrowserPolicy>) -> Router {
     let handle = async |State(directory): State<Arc<Directory>>, request: Request| {
@@ -73,41 +75,25 @@ async fn handle(directory: &Directory, request: Request) -> Result<Response, Htt
     let user = directory.service.permit(&caller)?;
 
     if method == "GET" {
+        let (format, kind) = match has(&parts, ACCEPT, "json") {
+            true => (Format::Json, JSON),
+            false => (Format::Xml, "application/xml"),
+        };
         let request = lists::Request {
             query: query_of(path).ok_or_else(no_route)?,
-            format: if has(&parts, ACCEPT, "json") {
-                Format::Json
-            } else {
-                Format::Xml
-            },
+            format,
             is_gzip: has(&parts, ACCEPT_ENCODING, "gzip"),
         };
-        let kind = [(
-            CONTENT_TYPE,
-            if request.format == Format::Json {
-                JSON
-            } else {
-                "application/xml"
-            },
-        )];
+
         let encoding = request.is_gzip.then_some([(CONTENT_ENCODING, "gzip")]);
         let is_filtered = user.admit_listing(namespace)?;
-        let body = lists::read(
-            directory.snapshot(namespace).await?,
-            (&user, is_filtered),
-            request,
-        )
-        .await?;
-        return Ok((kind, encoding, body).into_response());
+        let snapshot = directory.snapshot(namespace).await?;
+        let body = lists::read(snapshot, (&user, is_filtered), request).await?;
+        return Ok(([(CONTENT_TYPE, kind)], encoding, body).into_response());
     }
 
     let is_batch = path == ["peerreplication", "batch"];
-    let is_peer = is_batch
-        || has(
-            &parts,
-            HeaderName::from_static("x-netflix-discovery-replication"),
-            "true",
-        );
+    let is_peer = is_batch || has(&parts, REPLICATION, "true");
     let writer = Writer {
         directory,
         caller: &caller,
@@ -133,18 +119,13 @@ async fn handle(directory: &Directory, request: Request) -> Result<Response, Htt
     };
     let (app, id, change) = match (method, path) {
         ("POST", _) if is_batch => {
-            let responses = writer
-                .batch(&document(&parts, body, MAX_BATCH_BYTES).await?)
-                .await?;
+            let batch = document(&parts, body, MAX_BATCH_BYTES).await?;
+            let responses = writer.batch(&batch).await?;
             return Ok(([(CONTENT_TYPE, JSON)], responses.to_string()).into_response());
         }
         ("POST", ["apps", app]) => {
-            writer
-                .register(
-                    app,
-                    &document(&parts, body, LARGEST_BODY).await?["instance"],
-                )
-                .await?;
+            let given = document(&parts, body, LARGEST_BODY).await?;
+            writer.register(app, &given["instance"]).await?;
             return Ok(StatusCode::NO_CONTENT.into_response());
         }
         ("PUT", ["apps", app, id]) => (app, id, Change::Heartbeat),
@@ -165,12 +146,10 @@ async fn handle(directory: &Directory, request: Request) -> Result<Response, Htt
             StatusCode::NOT_FOUND.into_response()
         }
         result => match result? {
-            Some(newer) => (
-                StatusCode::CONFLICT,
-                [(CONTENT_TYPE, JSON)],
-                format!("{{\"instance\":{newer}}}"),
-            )
-                .into_response(),
+            Some(newer) => {
+                let body = format!("{{\"instance\":{newer}}}");
+                (StatusCode::CONFLICT, [(CONTENT_TYPE, JSON)], body).into_response()
+            }
             None => StatusCode::OK.into_response(),
         },
     })

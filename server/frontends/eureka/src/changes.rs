@@ -53,13 +53,8 @@ impl Writer<'_> {
             instance: Some((&registration.into_instance()).into()),
             majority: false,
         };
-        Box::pin(
-            self.directory
-                .service
-                .registry()
-                .register(self.caller, request),
-        )
-        .await?;
+        let registry = self.directory.service.registry();
+        Box::pin(registry.register(self.caller, request)).await?;
         self.directory.note_write();
         Ok(())
     }
@@ -98,10 +93,8 @@ impl Writer<'_> {
         };
         let (key, id) = (Some((&service).into()), id.to_owned());
         let mut stored = self.stored(&service, &id).await.ok_or_else(unknown)?;
-        let (dirty_ms, stored_ms) = (
-            dirty_ms.unwrap_or(stored.record.dirty_ms),
-            stored.record.dirty_ms,
-        );
+        let stored_ms = stored.record.dirty_ms;
+        let dirty_ms = dirty_ms.unwrap_or(stored_ms);
         match change {
             Change::Heartbeat
                 if stored.is_foreign
@@ -114,10 +107,8 @@ impl Writer<'_> {
                 let newer = (self.is_peer && dirty_ms < stored_ms)
                     .then(|| stored.document(service.name(), "ADDED"));
                 if stored.record.is_from_peer == self.is_peer || newer.is_some() {
-                    Box::pin(
-                        registry.heartbeat(self.caller, v1::HeartbeatRequest { service: key, id }),
-                    )
-                    .await?;
+                    let request = v1::HeartbeatRequest { service: key, id };
+                    Box::pin(registry.heartbeat(self.caller, request)).await?;
                     return Ok(newer);
                 }
                 // The client has moved between Eureka and this cluster.
@@ -129,15 +120,12 @@ impl Writer<'_> {
                 return Err(Error::new(ErrorCode::FailedPrecondition, why));
             }
             Change::Cancel => {
-                Box::pin(registry.deregister(
-                    self.caller,
-                    v1::DeregisterRequest {
-                        service: key,
-                        id,
-                        signature: None,
-                    },
-                ))
-                .await?;
+                let request = v1::DeregisterRequest {
+                    service: key,
+                    id,
+                    signature: None,
+                };
+                Box::pin(registry.deregister(self.caller, request)).await?;
                 self.directory.note_write();
                 return Ok(None);
             }

@@ -276,14 +276,12 @@ impl Entry {
     }
 
     pub(crate) fn encode(&self, format: Format, action: &str) -> String {
-        let (document, mut text) = (
-            self.registration().document(self.service.name(), action),
-            String::new(),
-        );
-        match format {
-            Format::Json => text = document.to_string(),
-            Format::Xml => xml::write("instance", &document, &mut text),
+        let document = self.registration().document(self.service.name(), action);
+        if format == Format::Json {
+            return document.to_string();
         }
+        let mut text = String::new();
+        xml::write("instance", &document, &mut text);
         text
     }
 }
