@@ -11,10 +11,11 @@ pub(crate) mod services;
 pub(crate) mod updates;
 
 use quorate_auth::ServiceRight::{self, Operate, Register};
+use quorate_proto::log::Amendment;
 use quorate_proto::v1;
-use quorate_server_catalog::{Amendment, Catalog};
+use quorate_server_catalog::Catalog;
 use quorate_server_service::{Caller, Service, Trusted};
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode, Instance, ServiceKey, origin};
 
 use crate::host::{self, Host, Kind};
 use crate::{Api, failed, invalid, lists};

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use axum::Json;
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::DefaultBodyLimit;
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
 use quorate_proto::queue::delay_ms;
 use quorate_proto::v1::queue_change::Action;

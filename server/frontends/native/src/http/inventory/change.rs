@@ -83,7 +83,7 @@ pub(super) async fn apply(
 ) -> Reply<ChangeResult> {
     let signature = signature(by, why);
     let effect = if dry_run {
-        let preview = service.preview_registry_change(caller, &change, signature);
+        let preview = service.preview_registry_change(&caller, &change, signature);
         Some(ChangeEffect::of(Box::pin(preview).await?))
     } else {
         Box::pin(service.change_registry(&caller, &change, signature)).await?;

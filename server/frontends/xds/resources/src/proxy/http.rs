@@ -30,7 +30,7 @@ use crate::proto::route::{
     DirectResponseAction, Route, RouteConfiguration, RouteMatch, VirtualHost,
 };
 use crate::proto::{ads, duration, pack};
-use crate::translate::{endpoints, listener::router};
+use crate::translate::endpoints;
 use crate::{Kind, Resource};
 
 /// Timeout for a TLS handshake, and for the headers of a request.
