@@ -26,6 +26,9 @@ pub struct Admin(Channel);
 /// A call in flight.
 pub type Call<T> = BoxFuture<'static, Result<T, ServiceError>>;
 
+/// One of the methods of [`Admin`], such as `Admin::get_config`.
+pub type Rpc<R, T> = fn(&Admin, R) -> Call<T>;
+
 /// The responses of a stream.
 pub struct Responses<T>(Streaming<T>);
 

@@ -9,7 +9,7 @@ use quorate_proto::v1::{
     Decision, DecisionsRequest, DecisionsResponse, ServiceKey, Signature, SlotsRequest,
     SlotsResponse,
 };
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Rpc};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use serde_json::Value;
@@ -80,9 +80,9 @@ pub(super) async fn decide(
     what: Option<What>,
     signing: Signing,
 ) -> Result<DecisionsResponse, Failure> {
-    let (mut admin, _) = reach(connection).await?;
+    let (admin, _) = reach(connection).await?;
     if let Some(what) = what {
-        submit(&mut admin, what, signing).await?;
+        submit(&admin, what, signing).await?;
     }
     let decisions = answer(admin.decisions(DecisionsRequest {}).await)?;
     warn_if_filtered(decisions.filtered);
@@ -90,7 +90,7 @@ pub(super) async fn decide(
 }
 
 /// Makes one change.
-pub(super) async fn submit(admin: &mut Admin, what: What, signing: Signing) -> Result<(), Failure> {
+pub(super) async fn submit(admin: &Admin, what: What, signing: Signing) -> Result<(), Failure> {
     let decision = Decision {
         what: Some(what),
         signature: Some(signing.into()),
@@ -118,27 +118,32 @@ pub(super) async fn audit(connection: Connection) -> Ending {
 
 /// Connects to a server that responds, and returns it with its slot table.
 pub(super) async fn reach(connection: &Connection) -> Result<(Admin, SlotsResponse), Failure> {
-    first(
-        connection,
-        connection.request_timeout,
-        |channel: Admin| async move {
-            let slots = channel.slots(SlotsRequest {}).await?;
-            Ok((channel, slots))
-        },
-    )
+    first(connection, |channel: Admin| async move {
+        let slots = channel.slots(SlotsRequest {}).await?;
+        Ok((channel, slots))
+    })
     .await
 }
 
 /// A server that responds, for a call that must be sent only once.
 pub(super) async fn reach_channel(connection: &Connection) -> Result<Admin, Failure> {
-    query(connection, |channel| async move {
+    query_with(connection, |channel| async move {
         channel.slots(SlotsRequest {}).await.map(|_| channel)
     })
     .await
 }
 
+/// Makes a call that must be sent only once.
+pub(super) async fn once<R, T>(
+    connection: &Connection,
+    rpc: Rpc<R, T>,
+    request: R,
+) -> Result<T, Failure> {
+    once_with(connection, Duration::ZERO, |server| rpc(&server, request)).await
+}
+
 /// Makes a call that must be sent only once, and that may take `extra` time.
-pub(super) async fn once<T, F: Future<Output = Result<T, ServiceError>>>(
+pub(super) async fn once_with<T, F: Future<Output = Result<T, ServiceError>>>(
     connection: &Connection,
     extra: Duration,
     send: impl FnOnce(Admin) -> F,
@@ -152,16 +157,21 @@ pub(super) async fn once<T, F: Future<Output = Result<T, ServiceError>>>(
 }
 
 /// Makes a call that is safe to repeat, at the first server that can serve it.
-pub async fn query<T, F: Future<Output = Result<T, ServiceError>>>(
+pub async fn query<R: Clone, T>(
+    connection: &Connection,
+    rpc: Rpc<R, T>,
+    request: R,
+) -> Result<T, Failure> {
+    query_with(connection, |server| rpc(&server, request.clone())).await
+}
+
+/// Like [`query`], for a closure that uses the server.
+pub async fn query_with<T, F: Future<Output = Result<T, ServiceError>>>(
     connection: &Connection,
     send: impl Fn(Admin) -> F,
 ) -> Result<T, Failure> {
-    query_until(
-        connection,
-        &[ErrorCode::NotFound, ErrorCode::Unimplemented],
-        send,
-    )
-    .await
+    let final_codes = [ErrorCode::NotFound, ErrorCode::Unimplemented];
+    query_until(connection, &final_codes, send).await
 }
 
 /// Makes a repeatable call like [`query`]. No other server is tried after an invalid request, or after one of
@@ -186,7 +196,7 @@ pub(super) async fn query_until<T, F: Future<Output = Result<T, ServiceError>>>(
             }
         }
     };
-    answer(first(connection, connection.request_timeout, attempt).await?)
+    answer(first(connection, attempt).await?)
 }
 
 /// The service that an argument names: `orders` in the command's namespace, or `shop/orders`.

@@ -14,7 +14,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 use serde_json::{Value, json};
 
-use super::admin::{Signing, once, query};
+use super::admin::{Signing, once, once_with, query};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::{Connection, Ending, Group, failure, progress};
@@ -90,8 +90,8 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     let connection = &connection;
     match action.unwrap_or(Action::List) {
         Action::List => {
-            let send = |server: Admin| server.list_alerts(ListAlertsRequest::default());
-            let listed = query(connection, send).await?;
+            let listed =
+                query(connection, Admin::list_alerts, ListAlertsRequest::default()).await?;
             warn_if_filtered(listed.filtered);
             print_alerts(
                 connection,
@@ -105,17 +105,13 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
             limit,
         } => {
             let all = format!("{}/*", connection.listed_namespace());
-            let request = &ListAlertHistoryRequest {
-                target: Some(target(
-                    connection,
-                    service.as_deref().unwrap_or(&all),
-                    alert,
-                )?),
+            let target = target(connection, &service.unwrap_or(all), alert)?;
+            let request = ListAlertHistoryRequest {
+                target: Some(target),
                 limit,
                 offset: 0,
             };
-            let send = |server: Admin| server.list_alert_history(request.clone());
-            let listed = query(connection, send).await?;
+            let listed = query(connection, Admin::list_alert_history, request).await?;
             warn_if_filtered(listed.filtered);
             if listed.matching as usize > listed.alerts.len() {
                 warn(format!(
@@ -136,15 +132,9 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
                 duration_ms: duration.as_millis().try_into().unwrap_or(u64::MAX),
                 signature: Some(change.signing.into()),
             };
-            let send = |server: Admin| server.set_silence(request);
-            print_silences(
-                connection,
-                vec![once(connection, Duration::ZERO, send).await?],
-            )?;
-            if Box::pin(is_unknown(connection, &target))
-                .await
-                .unwrap_or(false)
-            {
+            let silence = once(connection, Admin::set_silence, request).await?;
+            print_silences(connection, vec![silence])?;
+            if Box::pin(is_unknown(connection, &target)).await == Ok(true) {
                 warn(
                     "no known service or firing alert matches this silence; check its name and namespace",
                 );
@@ -155,16 +145,15 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
                 target: Some(target(connection, &change.service, change.alert)?),
                 signature: Some(change.signing.into()),
             };
-            let send = |server: Admin| server.clear_silence(request);
-            let ended = once(connection, Duration::ZERO, send).await?;
+            let ended = once(connection, Admin::clear_silence, request).await?;
             let text = quorate_alert::silence::describe(&ended.target.clone().unwrap_or_default());
             let document = json!(SilenceDocument::from(ended));
             Printer::new(connection.output)
                 .step(&[&format!("ended the silence of {text}")], &document)?;
         }
         Action::Silences => {
-            let send = |server: Admin| server.list_silences(ListSilencesRequest::default());
-            let listed = query(connection, send).await?;
+            let request = ListSilencesRequest::default();
+            let listed = query(connection, Admin::list_silences, request).await?;
             warn_if_filtered(listed.filtered);
             print_silences(connection, listed.silences)?;
         }
@@ -203,8 +192,8 @@ async fn is_unknown(connection: &Connection, target: &AlertTarget) -> Result<boo
     let services = super::services::list(connection, &target.namespace)
         .await?
         .services;
-    let send = |server: Admin| server.list_alerts(ListAlertsRequest::default());
-    let alerts = query(connection, send).await?.alerts;
+    let listed = query(connection, Admin::list_alerts, ListAlertsRequest::default());
+    let alerts = listed.await?.alerts;
     let names = services.into_iter().map(|one| one.service);
     let mut names = names
         .chain(alerts.into_iter().map(|one| one.service))
@@ -274,7 +263,7 @@ fn print(
 }
 
 async fn test(connection: &Connection) -> Result<(), Failure> {
-    let testing = once(connection, TEST_TIME, |channel: Admin| {
+    let testing = once_with(connection, TEST_TIME, |channel: Admin| {
         channel.test_alert(TestAlertRequest {})
     });
     let results = progress::during(|| "waiting for the receivers".to_owned(), testing)

@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::{
     AuthUserGetRequest, AuthUserGrantRoleRequest,
 };
 use quorate_proto::v1::WhoAmIRequest;
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Rpc};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use quorate_store::EtcdError;
@@ -50,12 +50,12 @@ pub(super) async fn run(command: With<Required<AuthCommand>>) -> Ending {
         }
         AuthCommand::Disable => {
             let request = AuthDisableRequest {};
-            server.call(server.admin.auth_disable(request)).await?;
+            server.call(Admin::auth_disable, request).await?;
             server.done("Authentication disabled", &json!({"enabled": false}))
         }
         AuthCommand::Status => {
             let request = AuthStatusRequest {};
-            let status = server.call(server.admin.auth_status(request)).await?;
+            let status = server.call(Admin::auth_status, request).await?;
             let (enabled, revision) = (status.enabled, status.auth_revision);
             let state = if enabled { "enabled" } else { "disabled" };
             server.done(
@@ -89,12 +89,12 @@ async fn enable(server: &Server) -> Result<(), Failure> {
         server.admin.user_grant_role(grant).await?;
         server.admin.auth_enable(AuthEnableRequest {}).await
     };
-    server.call(enabling).await.map(drop)
+    server.within_timeout(enabling).await.map(drop)
 }
 
 async fn whoami(server: &Server) -> Ending {
     let request = WhoAmIRequest {};
-    let me = server.call(server.admin.who_am_i(request)).await?;
+    let me = server.call(Admin::who_am_i, request).await?;
     if server.printer.format() == Format::Json {
         server.printer.json(&json!({
             "auth_enabled": me.auth_enabled,
@@ -132,16 +132,20 @@ impl Server {
                 _ => Ok(channel),
             }
         };
-        let timeout = connection.request_timeout;
         Ok(Self {
-            admin: first(connection, timeout, probe).await?,
-            timeout,
+            admin: first(connection, probe).await?,
+            timeout: connection.request_timeout,
             printer: Printer::new(connection.output),
         })
     }
 
     /// Awaits a response within the request timeout.
-    pub(super) async fn call<T>(
+    pub(super) async fn call<R, T>(&self, rpc: Rpc<R, T>, request: R) -> Result<T, Failure> {
+        self.within_timeout(rpc(&self.admin, request)).await
+    }
+
+    /// The same for several requests, or one whose errors the caller sorts first.
+    pub(super) async fn within_timeout<T>(
         &self,
         call: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, Failure> {

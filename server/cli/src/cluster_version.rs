@@ -37,7 +37,7 @@ pub(super) async fn run(Group { action, connection }: Group<Change>) -> Ending {
             }
         }
     };
-    let response = first(&connection, connection.request_timeout, query).await?;
+    let response = first(&connection, query).await?;
     let rows = response.members.into_iter().map(|member| {
         let state = match member.support {
             None => "unreachable",

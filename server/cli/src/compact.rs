@@ -94,7 +94,7 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
 /// Whether there was anything to compact. The request has no timeout: it takes as long as the history is large.
 async fn compact_and_wait(context: &Context, revision: i64) -> Result<bool, Failure> {
     let connect = |channel| async { Ok(channel) };
-    let server = first(&context.connection, context.timeout, connect).await?;
+    let server = first(&context.connection, connect).await?;
     let request = server.compact(CompactionRequest {
         revision,
         physical: true,

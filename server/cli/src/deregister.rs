@@ -55,13 +55,12 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
     }
     let mut rows = Vec::new();
     for target in &targets {
-        let request = &DeregisterRequest {
+        let request = DeregisterRequest {
             service: Some(key(connection, service)),
             id: target.id.clone(),
             signature: Some(arguments.signing.clone().into()),
         };
-        let send = |client: Admin| client.deregister(request.clone());
-        call(connection, send).await?;
+        call(connection, Admin::deregister, request).await?;
         let (id, address) = (target.id.as_str(), address(target));
         rows.push(vec![service.as_str().into(), id.into(), address.into()]);
     }

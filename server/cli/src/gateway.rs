@@ -1,11 +1,10 @@
 //! `quorate gateway`: the documents that map hosts and paths to services.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Subcommand;
 use quorate_policy::{MAX_DOCUMENT_BYTES, qualified_name};
-use quorate_proto::v1::{DiscoverRequest, Signature};
+use quorate_proto::v1::{DiscoverRequest, ServiceKey, Signature};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_xds::gateway::{
@@ -84,10 +83,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
 
 /// The gateways that the user may see.
 pub async fn listed(connection: &Connection) -> Result<ListGatewaysResponse, Failure> {
-    let listing = query(connection, |server: Admin| {
-        server.list_gateways(ListGatewaysRequest {})
-    });
-    listing.await
+    query(connection, Admin::list_gateways, ListGatewaysRequest {}).await
 }
 
 async fn list(connection: &Connection) -> Result<(), Failure> {
@@ -135,10 +131,7 @@ async fn apply(
         namespace: connection.namespace.clone(),
         author: author(signing),
     };
-    let applying = once(connection, Duration::ZERO, |channel: Admin| {
-        channel.apply_gateway(request)
-    });
-    let applied = applying.await?;
+    let applied = once(connection, Admin::apply_gateway, request).await?;
     // The change is made, so a slow server must not delay its report.
     let checking = Box::pin(warn_of_empty_services(connection, &valid));
     let _ = tokio::time::timeout(connection.request_timeout, checking).await;
@@ -173,13 +166,10 @@ async fn warn_of_empty_services(connection: &Connection, gateway: &Gateway) {
 }
 
 async fn get(connection: &Connection, name: &str) -> Result<(), Failure> {
-    let key = service_key(connection, name)?;
-    let reading = query(connection, |channel: Admin| {
-        let (namespace, name) = (key.namespace.clone(), key.name.clone());
-        let request = GetGatewayRequest { namespace, name };
-        channel.get_gateway(request)
-    });
-    let (gateway, printer) = (reading.await?, Printer::new(connection.output));
+    let ServiceKey { namespace, name } = service_key(connection, name)?;
+    let request = GetGatewayRequest { namespace, name };
+    let gateway = query(connection, Admin::get_gateway, request).await?;
+    let printer = Printer::new(connection.output);
     match printer.format() {
         Format::Table => {
             let text = gateway.text.strip_suffix('\n').unwrap_or(&gateway.text);
@@ -201,10 +191,8 @@ async fn delete(connection: &Connection, name: &str, signing: Signing) -> Result
         name: key.name,
         author: author(signing),
     };
-    let deleting = once(connection, Duration::ZERO, |channel: Admin| {
-        channel.delete_gateway(request)
-    });
-    report(connection, &deleting.await?, "deleted")
+    let deleted = once(connection, Admin::delete_gateway, request).await?;
+    report(connection, &deleted, "deleted")
 }
 
 fn author(signing: Signing) -> Option<Author> {

@@ -8,7 +8,7 @@ use quorate_server_diagnosis::ProblemList;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::admin::query;
+use super::admin::query_with;
 use super::{Connection, failure};
 
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -22,7 +22,7 @@ pub(super) async fn get<T: DeserializeOwned>(
         .extend_pairs(parameters)
         .finish();
     let path = &format!("{route}?{parameters}");
-    let response = query(connection, |server| async move {
+    let response = query_with(connection, |server| async move {
         let (status, body) = server.get(path, MAX_RESPONSE_BYTES).await?;
         match status {
             StatusCode::NOT_FOUND => Err(ServiceError::unimplemented("")),

@@ -16,7 +16,7 @@ use quorate_server_base::role_json::service_scope;
 use quorate_types::input;
 use serde_json::{Value, json};
 
-use super::admin::once;
+use super::admin::{once, once_with};
 use super::input_file::read_text;
 use super::output::{Format, Printer};
 use super::{Connection, Ending, Signed, progress, seconds, seconds_or_zero};
@@ -157,7 +157,7 @@ pub(super) async fn run(arguments: Signed<Action>) -> Ending {
         signature: Some(signing.into()),
     };
     let send = |server: Admin| server.change_links(request);
-    let changed = once(&connection, TOKEN_CHECK_TIME, send).await?;
+    let changed = once_with(&connection, TOKEN_CHECK_TIME, send).await?;
     for warning in &changed.warnings {
         warn(printable(warning, usize::MAX));
     }
@@ -252,8 +252,8 @@ impl ImportArguments {
 
 async fn list(connection: &Connection) -> Result<Links, Failure> {
     // With the longer timeout: the server waits for members that are down.
-    let send = |server: Admin| server.list_links(v1::ListLinksRequest {});
-    Ok(once(connection, Duration::ZERO, send).await?.into())
+    let listed = once(connection, Admin::list_links, v1::ListLinksRequest {});
+    Ok(listed.await?.into())
 }
 
 /// Waits while the link makes progress.

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 use clap::Args;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use quorate::kv::{KeyValue, RangeOptions};
 use quorate_proto::v1::{GetHolderRequest, LockHolder};
 use quorate_server_admin::Admin;
@@ -184,15 +184,8 @@ fn contenders(keys: &[Key], is_wanted: impl Fn(&[u8]) -> bool) -> Vec<Contender<
 /// A server that can name the holders' processes. Without one, as with etcd, the locks are still listed.
 async fn holders_server(context: &Context, contenders: &[Contender<'_>]) -> Option<Admin> {
     let key = contenders.iter().find(|one| one.is_holder)?.key;
-    let probe = |server: Admin| async move {
-        server
-            .get_holder(key.holder_request())
-            .await
-            .map(|_| server)
-    };
-    first(&context.connection, context.timeout, probe)
-        .await
-        .ok()
+    let probe = |server: Admin| server.get_holder(key.holder_request()).map_ok(|_| server);
+    first(&context.connection, probe).await.ok()
 }
 
 async fn holder(context: &Context, server: Option<&Admin>, key: &Key) -> Option<LockHolder> {

@@ -163,7 +163,6 @@ pub(super) async fn run(arguments: Required<MemberCommand>) -> Ending {
             let target_id = cluster.find(&member)?;
             let moved = cluster
                 .channel
-                .clone()
                 .move_leader(MoveLeaderRequest { target_id })
                 .await;
             moved.map_err(|status| {
@@ -351,7 +350,7 @@ impl Cluster {
 
 async fn list(channel: &Admin, linearizable: bool) -> Result<Vec<Member>, ServiceError> {
     let request = reach::exact_members(linearizable);
-    let listed = channel.clone().member_list(request).await;
+    let listed = channel.member_list(request).await;
     let listed = listed?;
     Ok(listed.members)
 }

@@ -135,14 +135,13 @@ async fn matches_nothing(
     let namespace = Some(&*target.namespace).filter(|name| !name.is_empty());
     let mut after = None;
     loop {
-        let request = &ListServicesRequest {
+        let request = ListServicesRequest {
             namespace: namespace.unwrap_or("*").to_owned(),
             limit: u32::MAX,
             after,
             matching: Some(target.clone()),
         };
-        let send = |client: Admin| client.list_services(request.clone());
-        let mut page = call(connection, send).await?;
+        let mut page = call(connection, Admin::list_services, request).await?;
         if page.services.iter().any(|one| one.matching != Some(0)) {
             return Ok(false);
         }

@@ -86,8 +86,8 @@ pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
     match what {
         // Listing them all after each change would make adding many quadratic. The JSON output is the whole list.
         Some(what) if printer.format() == Format::Table => {
-            let (mut admin, _) = reach(connection).await?;
-            submit(&mut admin, what.clone(), arguments.signing).await?;
+            let (admin, _) = reach(connection).await?;
+            submit(&admin, what.clone(), arguments.signing).await?;
             match what {
                 What::PutInstance(added) => printer.rows(&COLUMNS, vec![row(added)])?,
                 _ => printer.step(&["1 removed"], &Value::Null)?,

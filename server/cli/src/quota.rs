@@ -1,7 +1,5 @@
 //! `quorate quota`: the quotas of users and namespaces, and their use.
 
-use std::time::Duration;
-
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_proto::v1;
 use quorate_server_admin::Admin;
@@ -117,10 +115,8 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
                 subject: target.subject().to_wire(),
                 signature: Some(signing.into()),
             };
-            let deleting = once(&connection, Duration::ZERO, |server: Admin| {
-                server.delete_quota(request)
-            });
-            report(&connection, &target, deleting.await?, "deleted")?;
+            let deleted = once(&connection, Admin::delete_quota, request).await?;
+            report(&connection, &target, deleted, "deleted")?;
         }
     }
     Ok(0.into())
@@ -144,10 +140,7 @@ async fn set(connection: &Connection, set: Set) -> Result<(), Failure> {
         signature: Some(set.signing.into()),
         ..change_limits(limits).map_err(|error| failure(&error))?
     };
-    let changed = once(connection, Duration::ZERO, |server: Admin| {
-        server.set_quota(request)
-    })
-    .await?;
+    let changed = once(connection, Admin::set_quota, request).await?;
     for warning in changed.warnings {
         warn(printable(&warning, usize::MAX));
     }
@@ -180,10 +173,7 @@ async fn list(
         ..Default::default()
     };
     // With the longer timeout: the server waits for members that are down.
-    let mut listed = once(connection, Duration::ZERO, |server: Admin| {
-        server.list_quotas(request)
-    })
-    .await?;
+    let mut listed = once(connection, Admin::list_quotas, request).await?;
     if !listed.unreachable.is_empty() {
         let members = printable(&listed.unreachable.join(", "), usize::MAX);
         warn(format!(

@@ -28,12 +28,20 @@ pub(super) struct Unanswered {
     pub(super) leaderless: Option<Admin>,
 }
 
-/// Sends a request to each server in turn, with this timeout, until one responds. The request must be safe to repeat.
+/// Sends a request to each server in turn until one responds. The request must be safe to repeat.
 ///
 /// # Errors
 /// If none does: that one has no leader, that one rejected the client, or else the last one's reason. A denial
 /// ends it at once.
 pub(super) async fn first<T, Answer: Future<Output = Result<T, ServiceError>>>(
+    connection: &Connection,
+    ask: impl Fn(Admin) -> Answer,
+) -> Result<T, Failure> {
+    first_within(connection, connection.request_timeout, ask).await
+}
+
+/// Like [`first`], with another timeout for each server than `--request-timeout`.
+pub(super) async fn first_within<T, Answer: Future<Output = Result<T, ServiceError>>>(
     connection: &Connection,
     timeout: Duration,
     ask: impl Fn(Admin) -> Answer,

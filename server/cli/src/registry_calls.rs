@@ -3,9 +3,8 @@
 use quorate_proto::v1::{
     DiscoverRequest, ExplainRequest, ExplainResponse, RemovalReason, ServiceKey, ServiceSnapshot,
 };
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Rpc};
 use quorate_server_base::failure::Failure;
-use quorate_server_base::service_error::ServiceError;
 
 use super::Connection;
 use super::admin::query_until;
@@ -16,11 +15,12 @@ pub(super) const OUT_OF_SERVICE: &str = "out_of_service";
 pub(super) const PENDING: &str = "pending";
 
 /// Makes a call that is safe to repeat, at the first server that can serve it.
-pub(super) async fn call<T, F: Future<Output = Result<T, ServiceError>>>(
+pub(super) async fn call<R: Clone, T>(
     connection: &Connection,
-    send: impl Fn(Admin) -> F,
+    rpc: Rpc<R, T>,
+    request: R,
 ) -> Result<T, Failure> {
-    query_until(connection, &[], send).await
+    query_until(connection, &[], |server| rpc(&server, request.clone())).await
 }
 
 /// A service in the command's namespace.
@@ -37,15 +37,14 @@ pub(super) async fn explain(
     service: &str,
     instance: &str,
 ) -> Result<ExplainResponse, Failure> {
-    let request = &ExplainRequest {
+    let request = ExplainRequest {
         namespace: connection.namespace.clone(),
         service: service.to_owned(),
         id: instance.to_owned(),
         all_matches: true,
         owned_only: false,
     };
-    let send = |client: Admin| client.explain(request.clone());
-    call(connection, send).await
+    call(connection, Admin::explain, request).await
 }
 
 /// A service as consumers see it.
@@ -53,12 +52,12 @@ pub(super) async fn discover(
     connection: &Connection,
     service: ServiceKey,
 ) -> Result<ServiceSnapshot, Failure> {
-    let request = &DiscoverRequest {
+    let request = DiscoverRequest {
         service: Some(service),
         selector: String::new(),
     };
-    let send = |client: Admin| client.discover(request.clone());
-    Ok(call(connection, send).await?.snapshot.unwrap_or_default())
+    let response = call(connection, Admin::discover, request).await?;
+    Ok(response.snapshot.unwrap_or_default())
 }
 
 /// The ids of the instances that overrides hide.

@@ -186,15 +186,10 @@ impl Resize {
     }
 
     async fn read(&self, linearizable: bool) -> Result<(Admin, State), Failure> {
-        let connection = &self.connection;
-        reach::first(
-            connection,
-            connection.request_timeout,
-            |channel| async move {
-                let state = self.read_from(&channel, linearizable).await;
-                Ok((channel, state?))
-            },
-        )
+        reach::first(&self.connection, |channel| async move {
+            let state = self.read_from(&channel, linearizable).await;
+            Ok((channel, state?))
+        })
         .await
     }
 
@@ -205,7 +200,7 @@ impl Resize {
                 serializable: !linearizable,
                 ..group::size_request(name)
             };
-            let found = channel.clone().range(request).await?;
+            let found = channel.range(request).await?;
             let recorded = group::size_in(&found);
             let deployed = self.deployed.get(name).copied();
             groups.insert(

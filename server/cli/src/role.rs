@@ -14,6 +14,7 @@ use quorate_proto::v1::{
     GrantServiceRequest, RevokeServiceRequest, RoleRights, ServicePermission, ServiceRightsRequest,
     ServiceScope,
 };
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::role_json;
 use quorate_server_base::role_json::UNBOUNDED;
@@ -163,7 +164,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
         RoleCommand::Get(Role { name }) => return get(server, name).await,
         RoleCommand::List => {
             let listed = server
-                .call(server.admin.role_list(AuthRoleListRequest {}))
+                .call(Admin::role_list, AuthRoleListRequest {})
                 .await?;
             let rows = listed.roles.into_iter().map(|name| vec![name.into()]);
             server.printer.rows(&["role"], rows.collect())?;
@@ -171,12 +172,12 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
         }
         RoleCommand::Add(Role { name }) => {
             let request = AuthRoleAddRequest { name: name.clone() };
-            server.call(server.admin.role_add(request)).await?;
+            server.call(Admin::role_add, request).await?;
             (name, "created")
         }
         RoleCommand::Delete(Role { name }) => {
             let request = AuthRoleDeleteRequest { role: name.clone() };
-            server.call(server.admin.role_delete(request)).await?;
+            server.call(Admin::role_delete, request).await?;
             (name, "deleted")
         }
         RoleCommand::GrantPermission {
@@ -200,7 +201,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                     }),
                 };
                 server
-                    .call(server.admin.role_grant_permission(grant.request(request)))
+                    .call(Admin::role_grant_permission, grant.request(request))
                     .await?;
             }
             (name, "updated")
@@ -215,9 +216,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                     key,
                     range_end,
                 };
-                server
-                    .call(server.admin.role_revoke_permission(request))
-                    .await?;
+                server.call(Admin::role_revoke_permission, request).await?;
             }
             (name, "updated")
         }
@@ -235,7 +234,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                 }),
             };
             server
-                .call(server.admin.grant_service(grant.request(request)))
+                .call(Admin::grant_service, grant.request(request))
                 .await?;
             (name, "updated")
         }
@@ -247,7 +246,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                 role: name.clone(),
                 scope: Some(services.scope(connection)),
             };
-            server.call(server.admin.revoke_service(request)).await?;
+            server.call(Admin::revoke_service, request).await?;
             (name, "updated")
         }
     };
@@ -266,9 +265,9 @@ async fn get(server: &Server, name: String) -> Ending {
 /// Fetches a role's rights.
 pub(super) async fn rights(server: &Server, name: String) -> Result<RoleRights, Failure> {
     let request = AuthRoleGetRequest { role: name.clone() };
-    let keys = server.call(server.admin.role_get(request)).await?.perm;
+    let keys = server.call(Admin::role_get, request).await?.perm;
     let request = ServiceRightsRequest { role: name.clone() };
-    let services = server.call(server.admin.service_rights(request)).await?;
+    let services = server.call(Admin::service_rights, request).await?;
     Ok(RoleRights {
         name,
         keys,

@@ -118,8 +118,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
                 action: action.into(),
                 signature: Some(signing.into()),
             };
-            let send = |channel: Admin| channel.change_rollout(request);
-            let rollout = once(&connection, Duration::ZERO, send).await?;
+            let rollout = once(&connection, Admin::change_rollout, request).await?;
             for warning in rollout.warnings.iter().filter(|_| !warned) {
                 warn(&warning.text);
             }
@@ -166,19 +165,15 @@ async fn warn_first(
 }
 
 pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result<Rollout, Failure> {
-    let send = |channel: Admin| {
-        let service = Some(service.clone());
-        channel.get_rollout(GetRolloutRequest { service })
-    };
-    Box::pin(query(connection, send)).await
+    let service = Some(service.clone());
+    let request = GetRolloutRequest { service };
+    Box::pin(query(connection, Admin::get_rollout, request)).await
 }
 
 async fn list(connection: &Connection) -> Ending {
-    let listed = query(connection, |server: Admin| {
-        let namespace = connection.namespace.clone();
-        server.list_rollouts(ListRolloutsRequest { namespace })
-    });
-    let listed = listed.await?;
+    let namespace = connection.namespace.clone();
+    let request = ListRolloutsRequest { namespace };
+    let listed = query(connection, Admin::list_rollouts, request).await?;
     warn_if_filtered(listed.filtered);
     let (printer, rollouts) = (
         Printer::new(connection.output),

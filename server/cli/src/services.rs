@@ -109,13 +109,12 @@ pub(super) async fn list(
 ) -> Result<ListServicesResponse, Failure> {
     let mut all = ListServicesResponse::default();
     loop {
-        let request = &ListServicesRequest {
+        let request = ListServicesRequest {
             namespace: namespace.to_owned(),
             after: all.services.last().and_then(|last| last.service.clone()),
             ..Default::default()
         };
-        let send = |client: Admin| client.list_services(request.clone());
-        let page = query(connection, send).await?;
+        let page = query(connection, Admin::list_services, request).await?;
         let is_last = !page.more || page.services.is_empty();
         all.services.extend(page.services);
         all.filtered |= page.filtered;
@@ -127,8 +126,8 @@ pub(super) async fn list(
 
 /// The cluster's links, for output that is valid without them. `None` if it has no region, or no server responds in time.
 pub(super) async fn links(connection: &Connection) -> Option<Links> {
-    let send = |server: Admin| server.list_links(ListLinksRequest {});
-    let listed = tokio::time::timeout(LINKS_TIMEOUT, Box::pin(query(connection, send))).await;
+    let listing = query(connection, Admin::list_links, ListLinksRequest {});
+    let listed = tokio::time::timeout(LINKS_TIMEOUT, Box::pin(listing)).await;
     let listed = listed.ok()?.ok()?;
     listed.region.is_some().then(|| listed.into())
 }

@@ -5,6 +5,7 @@ use clap::{Args, Subcommand};
 use quorate_auth::{AuthError, External, GROUP_PREFIX, ROOT};
 use quorate_proto::etcdserverpb as pb;
 use quorate_proto::v1::ExternalUsersRequest;
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::ServiceError;
 use quorate_store::EtcdError;
@@ -60,10 +61,8 @@ pub(super) async fn run(
             let user = format!("{GROUP_PREFIX}{group}");
             // First, so that a misspelt role leaves no group behind. The role root need not be added.
             if role != ROOT {
-                let role = role.clone();
-                server
-                    .call(admin.role_get(pb::AuthRoleGetRequest { role }))
-                    .await?;
+                let request = pb::AuthRoleGetRequest { role: role.clone() };
+                server.call(Admin::role_get, request).await?;
             }
             let add = pb::AuthUserAddRequest {
                 name: user.clone(),
@@ -80,7 +79,7 @@ pub(super) async fn run(
                 user,
                 role: role.clone(),
             };
-            server.call(admin.user_grant_role(grant)).await?;
+            server.call(Admin::user_grant_role, grant).await?;
             server.done(
                 &format!("Group {group} has the role {role}"),
                 &json!({"group": group, "role": role}),
@@ -106,7 +105,7 @@ pub(super) async fn run(
         }
         SsoCommand::List => {
             let listing = admin.external_users(ExternalUsersRequest::default());
-            let mut users = server.call(listing).await?.users;
+            let mut users = server.within_timeout(listing).await?.users;
             users.sort_by(|one, other| one.service_account.cmp(&other.service_account));
             let rows = users.iter().map(|user| {
                 let (kind, name) = match &user.service_account {
@@ -135,7 +134,7 @@ pub(super) async fn run(
                 .encode(),
                 ..Default::default()
             };
-            server.call(admin.user_change_password(bind)).await?;
+            server.call(Admin::user_change_password, bind).await?;
             server.done(
                 &format!("User {user} logs in with the token of service account {account}"),
                 &json!({"user": user, "service_account": account}),
@@ -156,5 +155,5 @@ async fn is_rejected<T>(
             other => other.map(|_| false),
         }
     };
-    server.call(calling).await
+    server.within_timeout(calling).await
 }

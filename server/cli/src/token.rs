@@ -16,7 +16,6 @@ use quorate_server_base::readable::duration;
 use quorate_server_config::{PeerUrl, Role};
 use serde_json::{Value, json};
 
-use super::admin::answer;
 use super::cert::{call, reach};
 use super::output::{Format, Printer};
 use super::{Connection, Ending, Required, With, seconds};
@@ -99,24 +98,24 @@ pub(super) async fn run(command: With<Required<TokenCommand>>) -> Ending {
                 ttl_seconds: create.ttl().as_secs(),
                 role: create.role.clone(),
             };
-            let created = answer(call(connection, server.create_join_token(request)).await)?;
+            let created = call(connection, server.create_join_token(request)).await?;
             return print_token(created, &create, connection);
         }
         TokenCommand::List => {
             let listing = server.list_join_tokens(ListJoinTokensRequest {});
-            answer(call(connection, listing).await)?.tokens
+            call(connection, listing).await?.tokens
         }
         TokenCommand::Extend { id, ttl } => {
             let extending = server.extend_join_token(ExtendJoinTokenRequest {
                 id: JoinToken::id_in(&id).to_ascii_lowercase(),
                 ttl_seconds: ttl.as_secs(),
             });
-            vec![answer(call(connection, extending).await)?]
+            vec![call(connection, extending).await?]
         }
         TokenCommand::Revoke { id } => {
             let id = JoinToken::id_in(&id).to_ascii_lowercase();
             let revoking = server.revoke_join_token(RevokeJoinTokenRequest { id });
-            vec![answer(call(connection, revoking).await)?]
+            vec![call(connection, revoking).await?]
         }
     };
     let row = |token: v1::JoinToken| -> Vec<Value> {

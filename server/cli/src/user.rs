@@ -13,6 +13,7 @@ use quorate_proto::etcdserverpb::{
     AuthUserGrantRoleRequest, AuthUserListRequest, AuthUserRevokeRoleRequest,
 };
 use quorate_proto::v1::{CreateServiceIdentityRequest, ExternalUser, ExternalUsersRequest};
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input::text;
 use serde_json::json;
@@ -128,7 +129,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 }),
                 ..Default::default()
             };
-            server.call(server.admin.user_add(request)).await?;
+            server.call(Admin::user_add, request).await?;
             server.done(&format!("User {name} created"), &json!({"user": name}))
         }
         UserCommand::AddService { service, password } => {
@@ -136,9 +137,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 service: Some(key(&command.connection, &service)),
                 password: password.read(&service)?,
             };
-            let created = server
-                .call(server.admin.create_service_identity(request))
-                .await?;
+            let created = server.call(Admin::create_service_identity, request).await?;
             let (user, role) = (created.user, created.role);
             server.done(
                 &format!("User {user} created with role {role}: it may register {service} and discover all services"),
@@ -148,7 +147,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
         UserCommand::Get { name, detail } => get(server, name, detail).await,
         UserCommand::List => {
             let listed = server
-                .call(server.admin.user_list(AuthUserListRequest {}))
+                .call(Admin::user_list, AuthUserListRequest {})
                 .await?;
             let rows = listed.users.into_iter().map(|name| vec![name.into()]);
             server.printer.rows(&["user"], rows.collect())?;
@@ -156,7 +155,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
         }
         UserCommand::Delete { name } => {
             let request = AuthUserDeleteRequest { name: name.clone() };
-            server.call(server.admin.user_delete(request)).await?;
+            server.call(Admin::user_delete, request).await?;
             server.done(&format!("User {name} deleted"), &json!({"user": name}))
         }
         UserCommand::Passwd { name, password } => {
@@ -165,9 +164,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 password: password.read(&name)?,
                 ..Default::default()
             };
-            server
-                .call(server.admin.user_change_password(request))
-                .await?;
+            server.call(Admin::user_change_password, request).await?;
             server.done("Password updated", &json!({"user": name}))
         }
         UserCommand::GrantRole(Membership { name, role }) => {
@@ -175,7 +172,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 user: name.clone(),
                 role: role.clone(),
             };
-            server.call(server.admin.user_grant_role(request)).await?;
+            server.call(Admin::user_grant_role, request).await?;
             server.done(
                 &format!("Role {role} is granted to user {name}"),
                 &json!({"user": name, "role": role}),
@@ -186,7 +183,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 name: name.clone(),
                 role: role.clone(),
             };
-            server.call(server.admin.user_revoke_role(request)).await?;
+            server.call(Admin::user_revoke_role, request).await?;
             // The role is revoked, so a failure of this check is no failure of the command.
             if name.starts_with(PERSON_PREFIX)
                 && let Ok(person) = external(server, &name).await
@@ -206,7 +203,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
 
 async fn get(server: &Server, name: String, detail: bool) -> Ending {
     let request = AuthUserGetRequest { name: name.clone() };
-    let names = server.call(server.admin.user_get(request)).await?.roles;
+    let names = server.call(Admin::user_get, request).await?.roles;
     let external = external(server, &name).await?;
     let mut document = json!({"user": name, "roles": names});
     let mut lines = vec![format!("User: {name}")];
@@ -251,7 +248,7 @@ async fn external(server: &Server, name: &str) -> Result<ExternalUser, Failure> 
             other => other.map(|mut found| found.users.pop()),
         }
     };
-    Ok(server.call(reading).await?.unwrap_or_default())
+    Ok(server.within_timeout(reading).await?.unwrap_or_default())
 }
 
 impl FirstPassword {

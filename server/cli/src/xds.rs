@@ -11,7 +11,7 @@ use quorate_server_diagnosis::authority;
 use quorate_xds::clients::{XdsClient, XdsClients};
 use serde_json::{Value, json};
 
-use super::admin::{query, service_key};
+use super::admin::{query_with, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::connect;
@@ -51,7 +51,7 @@ pub(super) async fn run(
         parameters.append_pair("service", &format!("{}/{}", key.namespace, key.name));
     }
     let path = format!("/v1/xds/clients?{}", parameters.finish());
-    let listing = query(&connection, |channel| async move {
+    let listing = query_with(&connection, |channel| async move {
         let request = MemberListRequest::default();
         let listed = channel.member_list(request).await?;
         Ok((channel, listed))

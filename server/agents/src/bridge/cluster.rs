@@ -7,9 +7,9 @@ use futures::FutureExt as _;
 use quorate::ErrorCode;
 use quorate_mapping::consul::NODES;
 use quorate_proto::{convert, v1};
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Rpc};
 use quorate_server_base::service_error::ServiceError;
-use quorate_server_cli::admin::query;
+use quorate_server_cli::admin::query_with;
 use quorate_server_cli::{denial, failure};
 use quorate_types::ServiceKey;
 use quorate_types::origin::{LOCAL, ORIGIN_METADATA};
@@ -42,12 +42,13 @@ impl<'a> Cluster<'a> {
     }
 
     /// `None` for "not found".
-    pub(super) async fn call<T>(
+    pub(super) async fn call<R, T>(
         &self,
-        send: impl FnOnce(&Admin) -> quorate_server_admin::Call<T>,
+        rpc: Rpc<R, T>,
+        request: R,
     ) -> Result<Option<T>, Trouble> {
         use ErrorCode::*;
-        let sent = send(&Box::pin(self.connect()).await?);
+        let sent = rpc(&Box::pin(self.connect()).await?, request);
         let error = match tokio::time::timeout(self.bridge.context.timeout, sent).await {
             Ok(Ok(response)) => return Ok(Some(response)),
             Ok(Err(error)) => error,
@@ -79,7 +80,7 @@ impl<'a> Cluster<'a> {
             server.cluster_version(v1::ClusterVersionRequest {}).await?;
             Ok(server)
         };
-        let response = Box::pin(query(&connection, request)).await;
+        let response = Box::pin(query_with(&connection, request)).await;
         let server = response.map_err(|why| Trouble::Unavailable(format!("Quorate: {why}")))?;
         self.server.replace(Some(server.clone()));
         Ok(server)
@@ -93,7 +94,7 @@ impl<'a> Cluster<'a> {
                 after,
                 ..Default::default()
             };
-            let page = self.call(|server| server.list_services(request)).await?;
+            let page = self.call(Admin::list_services, request).await?;
             let page = page.unwrap_or_default();
             after = page.services.last().and_then(|one| one.service.clone());
             let used = page.services.into_iter().filter(|one| one.instances > 0);
@@ -110,7 +111,7 @@ impl<'a> Cluster<'a> {
             service: self.key(service),
             selector: format!("metadata.{ORIGIN_METADATA}={LOCAL}"),
         };
-        let response = self.call(|server| server.discover(request)).await?;
+        let response = self.call(Admin::discover, request).await?;
         let snapshot = response.and_then(|one| one.snapshot).unwrap_or_default();
         let gap = "Quorate's view is incomplete: the server is warming up, or reaches no replica";
         let instances = snapshot.instances.into_iter();
@@ -152,7 +153,7 @@ impl Registry for Cluster<'_> {
             instance: Some((&put.copy.instance).into()),
             majority: false,
         };
-        Box::pin(async move { self.call(|server| server.register(request)).await.map(drop) })
+        Box::pin(async move { self.call(Admin::register, request).await.map(drop) })
     }
 
     fn remove<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()> {
@@ -161,11 +162,7 @@ impl Registry for Cluster<'_> {
             id: copy.instance.id.clone(),
             signature: None,
         };
-        Box::pin(async move {
-            self.call(|server| server.deregister(request))
-                .await
-                .map(drop)
-        })
+        Box::pin(async move { self.call(Admin::deregister, request).await.map(drop) })
     }
 
     fn renew<'a>(&'a self, copy: &'a Entry) -> Call<'a, ()> {
@@ -173,10 +170,6 @@ impl Registry for Cluster<'_> {
             service: self.key(&copy.service),
             id: copy.instance.id.clone(),
         };
-        Box::pin(async move {
-            self.call(|server| server.heartbeat(request))
-                .await
-                .map(drop)
-        })
+        Box::pin(async move { self.call(Admin::heartbeat, request).await.map(drop) })
     }
 }

@@ -8,6 +8,7 @@ use quorate::kv::RangeOptions;
 use quorate_documents::state::number;
 use quorate_mapping::nacos::config::publication;
 use quorate_proto::v1::{self, ConfigVersionState};
+use quorate_server_admin::Admin;
 use quorate_server_cli::failure;
 
 use super::Bridge;
@@ -50,12 +51,11 @@ pub(super) async fn copy(
         Some((name.to_owned(), serde_json::from_slice(&one.value).ok()?))
     }));
     let namespace = bridge.namespace().to_owned();
-    let listed = cluster.call(|server| {
-        server.list_configs(v1::ListConfigsRequest {
-            namespace,
-            compare_rules: false,
-        })
-    });
+    let request = v1::ListConfigsRequest {
+        namespace,
+        compare_rules: false,
+    };
+    let listed = cluster.call(Admin::list_configs, request);
     let documents = listed.await?.unwrap_or_default().documents.into_iter();
     let versions = documents.filter_map(|one| Some((one.key?.name, number(one.current.as_ref()))));
     let versions = BTreeMap::from_iter(versions);
@@ -145,10 +145,8 @@ impl Configs<'_> {
             document: self.cluster.key(name),
             version: 0,
         };
-        self.cluster
-            .call(|server| server.get_config(request))
-            .await
-            .map(drop)
+        self.cluster.call(Admin::get_config, request).await?;
+        Ok(())
     }
 
     async fn content(&self, name: &str, version: u64) -> Result<Option<String>, Trouble> {
@@ -157,10 +155,7 @@ impl Configs<'_> {
         }
         let document = self.cluster.key(name);
         let request = v1::GetConfigRequest { document, version };
-        let response = self
-            .cluster
-            .call(|server| server.get_config(request))
-            .await?;
+        let response = self.cluster.call(Admin::get_config, request).await?;
         Ok(response.and_then(|one| Some(one.version?.body?.content)))
     }
 
@@ -181,10 +176,7 @@ impl Configs<'_> {
             }),
             ..Default::default()
         };
-        let response = self
-            .cluster
-            .call(|server| server.publish_config(request))
-            .await?;
+        let response = self.cluster.call(Admin::publish_config, request).await?;
         match response.and_then(|mut one| one.changes.pop()) {
             Some(change) if change.state() == ConfigVersionState::Current => Ok(change.version),
             _ => Err(Trouble::Rejected(

@@ -293,14 +293,11 @@ async fn check_rights(context: &Context, settings: &sidecar::Settings) -> Result
         .into_iter()
         .chain(settings.upstreams.keys())
     {
-        let discovering = query(&context.connection, |channel: Admin| {
-            let request = DiscoverRequest {
-                service: Some(service.into()),
-                selector: String::new(),
-            };
-            channel.discover(request)
-        });
-        discovering.await?;
+        let request = DiscoverRequest {
+            service: Some(service.into()),
+            selector: String::new(),
+        };
+        query(&context.connection, Admin::discover, request).await?;
     }
     Ok(())
 }

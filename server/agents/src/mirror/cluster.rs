@@ -13,7 +13,7 @@ use quorate_proto::v1::{
     MirrorCatalogRequest, MirrorCatalogResponse, MirroredLease, StandbyStatusRequest,
     StandbyStatusResponse,
 };
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Rpc};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_cli::reach::requiring_leader;
 use quorate_store::EtcdError;
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Awaits a response, or the server's error. The call is boxed at once, so that its callers' futures stay small.
-    pub(super) fn try_call<T>(
+    pub(super) fn try_within_timeout<T>(
         &self,
         call: impl Future<Output = Result<T, ServiceError>>,
     ) -> impl Future<Output = Result<T, ServiceError>> {
@@ -68,20 +68,31 @@ impl Cluster {
         async move { response.await.map_err(late)? }
     }
 
-    pub(super) fn call<T>(
+    pub(super) fn within_timeout<T>(
         &self,
         call: impl Future<Output = Result<T, ServiceError>>,
     ) -> impl Future<Output = Result<T, Stop>> {
-        let (name, response) = (self.name, self.try_call(call));
+        let (name, response) = (self.name, self.try_within_timeout(call));
         async move { response.await.map_err(|status| Stop::of(name, &status)) }
     }
 
-    /// Awaits a response like [`call`](Self::call), but returns `None` if the server does not implement the RPC.
-    async fn call_if_known<T>(
+    /// Sends one request, within the timeout.
+    pub(super) async fn try_call<R, T>(
         &self,
-        call: impl Future<Output = Result<T, ServiceError>>,
-    ) -> Result<Option<T>, Stop> {
-        match self.try_call(call).await {
+        rpc: Rpc<R, T>,
+        request: R,
+    ) -> Result<T, ServiceError> {
+        self.try_within_timeout(rpc(&self.channel, request)).await
+    }
+
+    /// Like [`Self::try_call`], for a request whose failure stops the session.
+    pub(super) async fn call<R, T>(&self, rpc: Rpc<R, T>, request: R) -> Result<T, Stop> {
+        self.within_timeout(rpc(&self.channel, request)).await
+    }
+
+    /// Like [`Self::call`], but returns `None` if the server does not implement the RPC.
+    async fn call_if_known<R, T>(&self, rpc: Rpc<R, T>, request: R) -> Result<Option<T>, Stop> {
+        match self.try_call(rpc, request).await {
             Ok(response) => Ok(Some(response)),
             Err(status) if status.code() == ErrorCode::Unimplemented => Ok(None),
             Err(status) => Err(Stop::of(self.name, &status)),
@@ -91,8 +102,7 @@ impl Cluster {
     /// `None` for etcd.
     pub(super) async fn standby_status(&self) -> Result<Option<StandbyStatusResponse>, Stop> {
         let request = requiring_leader(StandbyStatusRequest::default());
-        self.call_if_known(self.channel.standby_status(request))
-            .await
+        self.call_if_known(Admin::standby_status, request).await
     }
 
     /// The default if the cluster has never been a standby.
@@ -113,9 +123,9 @@ impl Cluster {
     pub(super) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Stop> {
         let request = requiring_leader(request);
         let response = if self.is_standby {
-            self.call(self.channel.mirror_range(request)).await?
+            self.call(Admin::mirror_range, request).await?
         } else {
-            self.call(self.channel.range(request)).await?
+            self.call(Admin::range, request).await?
         };
         self.check_id(response.header)?;
         Ok(response)
@@ -135,8 +145,8 @@ impl Cluster {
         &self,
         request: MirrorCatalogRequest,
     ) -> Result<Option<MirrorCatalogResponse>, Stop> {
-        let call = self.channel.mirror_catalog(requiring_leader(request));
-        let page = self.call_if_known(call).await?;
+        let request = requiring_leader(request);
+        let page = self.call_if_known(Admin::mirror_catalog, request).await?;
         page.map(|page| self.check_id(page.header).map(|()| page))
             .transpose()
     }
@@ -175,9 +185,8 @@ impl Cluster {
     pub(super) async fn lease_ids(&self) -> Result<BTreeSet<i64>, Stop> {
         // etcd lists its local state, so the member has to catch up first.
         self.revision().await?;
-        let all = self
-            .call(self.channel.lease_leases(LeaseLeasesRequest {}))
-            .await?;
+        let request = LeaseLeasesRequest {};
+        let all = self.call(Admin::lease_leases, request).await?;
         Ok(all.leases.iter().map(|lease| lease.id).collect())
     }
 
@@ -185,10 +194,7 @@ impl Cluster {
     pub(super) async fn lease_ttls(&self, ids: Vec<i64>) -> Result<Vec<MirroredLease>, Stop> {
         let ttl = |id| async move {
             let request = LeaseTimeToLiveRequest { id, keys: false };
-            let ttl_seconds = match self
-                .try_call(self.channel.lease_time_to_live(request))
-                .await
-            {
+            let ttl_seconds = match self.try_call(Admin::lease_time_to_live, request).await {
                 Ok(lease) => lease.granted_ttl.max(0),
                 Err(status) if status.is(EtcdError::LeaseNotFound) => 0,
                 Err(status) => return Err(Stop::of(self.name, &status)),
@@ -202,7 +208,7 @@ impl Cluster {
     /// etcd 3.4 does not say, which counts as `false`.
     pub(super) async fn has_authentication(&self) -> Result<bool, Stop> {
         match self
-            .try_call(self.channel.auth_status(AuthStatusRequest {}))
+            .try_call(Admin::auth_status, AuthStatusRequest {})
             .await
         {
             Ok(status) => Ok(status.enabled),

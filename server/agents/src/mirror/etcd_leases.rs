@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use quorate_proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest};
 use quorate_proto::v1::MirroredLease;
+use quorate_server_admin::Admin;
 use quorate_store::EtcdError;
 use tokio::time::Instant;
 
@@ -54,11 +55,7 @@ impl<'a> Leases<'a> {
             ttl => ttl,
         };
         let request = LeaseGrantRequest { id: lease.id, ttl };
-        match self
-            .etcd
-            .try_call(self.etcd.channel.lease_grant(request))
-            .await
-        {
+        match self.etcd.try_call(Admin::lease_grant, request).await {
             Err(status) if !status.is(EtcdError::LeaseExists) => {
                 Err(Stop::of(self.etcd.name, &status))
             }
@@ -73,18 +70,12 @@ impl<'a> Leases<'a> {
     pub(super) async fn end(&self, ids: Vec<i64>) -> Result<(), Stop> {
         let end = |id| async move {
             let request = LeaseTimeToLiveRequest { id, keys: true };
-            let lease = self
-                .etcd
-                .call(self.etcd.channel.lease_time_to_live(request))
-                .await?;
+            let lease = self.etcd.call(Admin::lease_time_to_live, request).await?;
             if lease.keys.is_empty() {
                 self.due.borrow_mut().remove(&id);
                 // If this fails, the lease expires.
-                drop(
-                    self.etcd
-                        .try_call(self.etcd.channel.lease_revoke(LeaseRevokeRequest { id }))
-                        .await,
-                );
+                let request = LeaseRevokeRequest { id };
+                drop(self.etcd.try_call(Admin::lease_revoke, request).await);
             }
             Ok(())
         };
@@ -121,7 +112,7 @@ impl<'a> Leases<'a> {
                 .try_collect::<Vec<_>>()
                 .await
         };
-        let responses = self.etcd.call(call).await?;
+        let responses = self.etcd.within_timeout(call).await?;
         let mut all = self.due.borrow_mut();
         for response in responses {
             let Some(due) = all.get_mut(&response.id) else {

@@ -2,6 +2,7 @@
 
 use quorate::ErrorCode;
 use quorate_proto::v1::{ForgetStandbyRequest, MirrorHandoverRequest};
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::warn;
 use quorate_server_base::service_error::ServiceError;
 use quorate_store::EtcdError;
@@ -28,7 +29,7 @@ pub(super) async fn carry(
             mirror: mirror.id,
             handover,
         };
-        standby.try_call(standby.channel.mirror_handover(request))
+        standby.try_call(Admin::mirror_handover, request)
     };
     let Some(status) = source.standby_status().await? else {
         return Ok(());
@@ -44,7 +45,7 @@ pub(super) async fn carry(
     let carried = async {
         if !mirror.is_data_only {
             let handover = source
-                .try_call(source.channel.mirror_announce(announcement))
+                .try_call(Admin::mirror_announce, announcement)
                 .await?;
             // The channel reconnects by itself, and the address may have been reused.
             if handover.source_cluster_id == source.id {
@@ -57,9 +58,7 @@ pub(super) async fn carry(
             let request = ForgetStandbyRequest {
                 cluster_id: standby.id,
             };
-            source
-                .try_call(source.channel.standby_forget(request))
-                .await?;
+            source.try_call(Admin::standby_forget, request).await?;
         }
         Ok::<_, ServiceError>(())
     };

@@ -8,7 +8,7 @@ use quorate_auth::AuthError;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use quorate_proto::mvccpb::Event;
-use quorate_server_admin::Responses;
+use quorate_server_admin::{Admin, Responses};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use quorate_server_cli::reach::requiring_leader;
 use quorate_store::EtcdError;
@@ -134,9 +134,7 @@ async fn watch(source: &Cluster, start_revision: i64) -> Result<Responses<WatchR
     }));
     // The watch goes on when the client's side of the stream has ended.
     let requests = futures::stream::iter([WatchRequest { request_union }]);
-    source
-        .call(source.channel.watch(requiring_leader(requests)))
-        .await
+    source.call(Admin::watch, requiring_leader(requests)).await
 }
 
 pub(super) fn revision_of(event: &Event) -> i64 {

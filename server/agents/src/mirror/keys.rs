@@ -7,6 +7,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::response_op::Response;
 use quorate_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 use quorate_proto::mvccpb::KeyValue;
+use quorate_server_admin::Admin;
 use quorate_server_base::printable::printable;
 
 use super::cluster::Cluster;
@@ -116,7 +117,7 @@ pub(super) async fn get(
             success: rest[..count].iter().map(read).collect(),
             ..TxnRequest::default()
         };
-        let response = match cluster.call(cluster.channel.txn(request)).await {
+        let response = match cluster.call(Admin::txn, request).await {
             Err(Stop::TooLarge(_)) if count > 1 => {
                 count /= 2;
                 continue;

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::{PutRequest, RangeRequest};
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::warn;
 use quorate_store::EtcdError;
 
@@ -115,7 +116,7 @@ impl Comparison<'_> {
                 ignore_lease: true,
                 ..PutRequest::default()
             };
-            match self.source.try_call(self.source.channel.put(request)).await {
+            match self.source.try_call(Admin::put, request).await {
                 Err(status) if !status.is(EtcdError::KeyNotFound) => {
                     return Err(Stop::of(self.source.name, &status));
                 }

@@ -10,6 +10,7 @@ use clap::Args;
 use quorate::raw::Dialer;
 use quorate::{Builder, Client, ErrorCode};
 use quorate_proto::etcdserverpb::MemberListRequest;
+use quorate_server_admin::Admin;
 use quorate_server_base::address;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::{failure, reach};
@@ -156,8 +157,8 @@ impl Side {
 
     /// Remembers the members' addresses. Endpoints that were never a member's are a proxy or a tunnel, and stay the only way.
     pub(super) async fn learn_members(&self, cluster: &Cluster) {
-        let listing = cluster.channel.member_list(MemberListRequest::default());
-        let Ok(list) = cluster.try_call(listing).await else {
+        let request = MemberListRequest::default();
+        let Ok(list) = cluster.try_call(Admin::member_list, request).await else {
             return;
         };
         let urls = list.members.into_iter().flat_map(|one| one.client_ur_ls);

@@ -15,6 +15,7 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::mvccpb::event::EventType;
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::warn;
 use quorate_server_cli::progress::share;
 use serde::{Deserialize, Serialize};
@@ -361,7 +362,7 @@ impl Session<'_> {
             success,
             failure: Vec::new(),
         };
-        let response = match self.etcd.call(self.etcd.channel.txn(request)).await {
+        let response = match self.etcd.call(Admin::txn, request).await {
             Err(Stop::TooLarge(why)) => {
                 let advice = "raise its --max-request-bytes or --max-txn-ops";
                 return Err(Stop::refused(format!("{why}; {advice}")));

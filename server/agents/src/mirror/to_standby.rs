@@ -10,6 +10,7 @@ use quorate_proto::mvccpb::{Event, KeyValue};
 use quorate_proto::v1::{
     MirrorAttachRequest, MirrorBatch, MirrorWriteRequest, MirroredRevisions, StandbyStatusResponse,
 };
+use quorate_server_admin::Admin;
 use quorate_server_cli::progress::share;
 use quorate_store::MAX_MIRROR_BATCH_BYTES;
 
@@ -131,10 +132,7 @@ impl Session<'_> {
                 source_cluster_id: self.source.id,
                 source: mirror.source.clone(),
             };
-            let status = self
-                .standby
-                .call(self.standby.channel.mirror_attach(request))
-                .await?;
+            let status = self.standby.call(Admin::mirror_attach, request).await?;
             mirror.is_attached.set(true);
             if status.header.unwrap_or_default().revision != position {
                 return Err(Stop::Retry("took over from another mirror".to_owned()));
@@ -323,9 +321,7 @@ impl Session<'_> {
                 part,
                 more: part as usize + 1 < count,
             };
-            self.standby
-                .call(self.standby.channel.mirror_write(request))
-                .await?;
+            self.standby.call(Admin::mirror_write, request).await?;
         }
         Ok(())
     }

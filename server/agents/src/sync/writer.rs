@@ -13,7 +13,7 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog::SYNC_AUTHOR;
-use quorate_server_cli::admin::{answer, query};
+use quorate_server_cli::admin::{answer, query_with};
 use quorate_server_cli::{Context, failure};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -64,7 +64,7 @@ impl<'a> Writer<'a> {
 
     /// Reads the registry, then writes changes for `duration`. Reading also repairs a late write of a previous leader.
     async fn round(&self, duration: Duration) -> Result<(), Failure> {
-        let (term, mut admin) = (self.term, self.load().await?);
+        let (term, admin) = (self.term, self.load().await?);
         let (end, mut has_warned) = (Instant::now() + duration, false);
         loop {
             // A selection that has never matched is probably a typo, so it must not remove everything.
@@ -97,7 +97,7 @@ impl<'a> Writer<'a> {
                 drop(timeout_at(deadline.min(end), term.updated.notified()).await);
             }
             for change in changes {
-                let rejection = self.write(&mut admin, change).await?;
+                let rejection = self.write(&admin, change).await?;
                 term.health.recover(SUBJECT);
                 if let Some(rejection) = rejection
                     && !std::mem::replace(&mut has_warned, true)
@@ -113,14 +113,14 @@ impl<'a> Writer<'a> {
 
     /// For a reconciler without endpoints. Returns the number of removed instances.
     pub(super) async fn remove_all(&self) -> Result<u64, Failure> {
-        let mut admin = self.load().await?;
+        let admin = self.load().await?;
         loop {
             let changes = self.next_changes();
             if changes.is_empty() {
                 return Ok(self.term.health.changes.get());
             }
             for change in changes {
-                if let Some(rejection) = self.write(&mut admin, change).await? {
+                if let Some(rejection) = self.write(&admin, change).await? {
                     return Err(rejection);
                 }
             }
@@ -140,7 +140,7 @@ impl<'a> Writer<'a> {
                 key: self.leadership.key().to_vec(),
                 ..Default::default()
             };
-            channel.clone().range(barrier).await?;
+            channel.range(barrier).await?;
             match channel.decisions(v1::DecisionsRequest {}).await {
                 // The server's message names `discover`, which would not be enough.
                 Err(status) if status.code() == ErrorCode::PermissionDenied => Ok(None),
@@ -148,7 +148,7 @@ impl<'a> Writer<'a> {
             }
         };
         let connection = self.context.connection_for_keys().await;
-        let listing = Box::pin(query(&connection, read)).await?;
+        let listing = Box::pin(query_with(&connection, read)).await?;
         let (admin, instances) =
             listing.ok_or_else(|| Failure::new(Exit::Failed, MISSING_RIGHTS))?;
         let instances = instances.into_iter().filter_map(|one| {
@@ -160,7 +160,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns the servers' reason if they reject this change. After an error, its outcome is unknown.
-    async fn write(&self, admin: &mut Admin, change: Change) -> Result<Option<Failure>, Failure> {
+    async fn write(&self, admin: &Admin, change: Change) -> Result<Option<Failure>, Failure> {
         if self.leadership.is_lost() {
             return Err(Failure::new(Exit::Lost, "the leadership was lost"));
         }

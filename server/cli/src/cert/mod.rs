@@ -127,11 +127,7 @@ pub(super) async fn run(command: With<Required<CertCommand>>) -> Ending {
         CertCommand::Issue(arguments) => issue(connection, arguments).await?,
         CertCommand::List => {
             let (server, _) = reach(connection).await?;
-            let listing = server.list_certificates(v1::ListCertificatesRequest {});
-            print(
-                connection,
-                answer(call(connection, listing).await)?.certificates,
-            )?;
+            print(connection, list(connection, &server).await?)?;
         }
         CertCommand::Revoke(arguments) => revoke(connection, arguments).await?,
         CertCommand::Ca { step } => ca(connection, step).await?,
@@ -153,7 +149,7 @@ async fn issue(connection: &Connection, arguments: IssueArguments) -> Result<(),
         ttl_seconds: arguments.ttl.as_secs(),
     };
     let (server, _) = reach(connection).await?;
-    let issued = answer(call(connection, server.issue_certificate(request)).await)?;
+    let issued = call(connection, server.issue_certificate(request)).await?;
     let text = certificate::credentials(&key, &issued.certificate, &issued.trusted);
     if destination.write(&text, arguments.mode)? {
         print(connection, issued.record.into_iter().collect())?;
@@ -177,7 +173,7 @@ async fn revoke(connection: &Connection, arguments: RevokeArguments) -> Result<(
         target: Some(target),
     };
     let (server, _) = reach(connection).await?;
-    let revoked = answer(call(connection, server.revoke_certificates(request)).await)?;
+    let revoked = call(connection, server.revoke_certificates(request)).await?;
     if is_root {
         warn(
             "all of root's certificates are revoked; each member writes a new root.pem into its data directory",
@@ -188,7 +184,7 @@ async fn revoke(connection: &Connection, arguments: RevokeArguments) -> Result<(
 
 async fn ca(connection: &Connection, command: Option<CaCommand>) -> Result<(), Failure> {
     let printer = Printer::new(connection.output);
-    let (mut server, mut bundle) = reach(connection).await?;
+    let (server, mut bundle) = reach(connection).await?;
     let step = match command {
         None => None,
         Some(CaCommand::Print) => {
@@ -201,14 +197,14 @@ async fn ca(connection: &Connection, command: Option<CaCommand>) -> Result<(), F
     if let Some(step) = step {
         let is_drop = step == RotationStep::Drop;
         let before = if is_drop {
-            count_valid(connection, &mut server).await?
+            count_valid(connection, &server).await?
         } else {
             0
         };
         let rotating = server.rotate_ca(v1::RotateCaRequest { step: step.into() });
-        bundle = answer(call(connection, rotating).await)?;
+        bundle = call(connection, rotating).await?;
         // A new connection may fail now, if the caller's own certificate was of the old CA.
-        if is_drop && let Ok(after) = count_valid(connection, &mut server).await {
+        if is_drop && let Ok(after) = count_valid(connection, &server).await {
             let ended = before.saturating_sub(after);
             warn(format_args!(
                 "issued certificates that ended with the old CA: {ended}; 'quorate cert list' shows them as revoked"
@@ -228,10 +224,14 @@ async fn ca(connection: &Connection, command: Option<CaCommand>) -> Result<(), F
     printer.rows(&["name", "signs", "expires_at_ms", "key_sha256"], rows)
 }
 
-async fn count_valid(connection: &Connection, server: &mut Admin) -> Result<usize, Failure> {
-    let listing = server.list_certificates(v1::ListCertificatesRequest {});
-    let all = answer(call(connection, listing).await)?.certificates;
+async fn count_valid(connection: &Connection, server: &Admin) -> Result<usize, Failure> {
+    let all = list(connection, server).await?;
     Ok(all.iter().filter(|one| !one.revoked).count())
+}
+
+async fn list(connection: &Connection, server: &Admin) -> Result<Vec<IssuedCertificate>, Failure> {
+    let listing = server.list_certificates(v1::ListCertificatesRequest {});
+    Ok(call(connection, listing).await?.certificates)
 }
 
 /// The subject of a request, and the name of its user.
@@ -268,16 +268,12 @@ fn print(connection: &Connection, certificates: Vec<IssuedCertificate>) -> Resul
 pub(super) async fn reach(
     connection: &Connection,
 ) -> Result<(Admin, TrustBundleResponse), Failure> {
-    let (server, bundle) = first(
-        connection,
-        connection.request_timeout,
-        |channel: Admin| async move {
-            match channel.trust_bundle(v1::TrustBundleRequest {}).await {
-                Err(status) if status.code() != ErrorCode::FailedPrecondition => Err(status),
-                bundle => Ok((channel, bundle)),
-            }
-        },
-    )
+    let (server, bundle) = first(connection, |channel: Admin| async move {
+        match channel.trust_bundle(v1::TrustBundleRequest {}).await {
+            Err(status) if status.code() != ErrorCode::FailedPrecondition => Err(status),
+            bundle => Ok((channel, bundle)),
+        }
+    })
     .await?;
     Ok((server, answer(bundle)?))
 }
@@ -286,11 +282,11 @@ pub(super) async fn reach(
 pub(super) async fn call<T>(
     connection: &Connection,
     request: impl Future<Output = Result<T, ServiceError>>,
-) -> Result<T, ServiceError> {
+) -> Result<T, Failure> {
     let timeout = connection.request_timeout;
     let late = || ServiceError::unavailable(format!("no response within {timeout:?}"));
     let response = tokio::time::timeout(timeout, Box::pin(request)).await;
-    response.unwrap_or_else(|_| Err(late()))
+    answer(response.unwrap_or_else(|_| Err(late())))
 }
 
 /// An error that arose on this machine. Its message has the next step.

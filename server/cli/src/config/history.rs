@@ -140,7 +140,7 @@ async fn read(context: &Context, current: &Stored, options: &Options) -> Result<
         }
         Ok(history)
     };
-    let replayed = reach::first(&context.connection, REPLAY_TIMEOUT, replay_on);
+    let replayed = reach::first_within(&context.connection, REPLAY_TIMEOUT, replay_on);
     progress::during(|| "reading the history".to_owned(), replayed).await
 }
 

@@ -37,8 +37,9 @@ impl Caution {
         keys: &[ServiceKey],
     ) -> Result<InUse, Failure> {
         let lookups = keys.iter().map(|key| async move {
-            let send = |server: Admin| server.config_status(usage::request(key));
-            (key, Box::pin(query(&context.connection, send)).await)
+            let request = usage::request(key);
+            let status = query(&context.connection, Admin::config_status, request);
+            (key, Box::pin(status).await)
         });
         let statuses = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS);
         let mut in_use = InUse::new();

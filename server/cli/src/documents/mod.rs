@@ -30,7 +30,7 @@ use serde_json::Value;
 
 use self::actions::{Action, act};
 pub(crate) use self::read::all_with_drift;
-use super::admin::once;
+use super::admin::once_with;
 use super::{Context, Ending, failure};
 
 #[derive(Debug, Subcommand)]
@@ -143,7 +143,7 @@ async fn send<T>(context: &Context, call: impl FnOnce(Admin) -> Call<T>) -> Resu
             result => result.map(Ok),
         }
     };
-    once(&context.connection, Duration::ZERO, call).await?
+    once_with(&context.connection, Duration::ZERO, call).await?
 }
 
 fn print_warnings(key: &ServiceKey, warnings: &[String]) {

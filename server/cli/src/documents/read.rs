@@ -57,10 +57,7 @@ pub(super) async fn listing(context: &Context) -> Result<ListConfigsResponse, Fa
         namespace: context.connection.namespace.clone(),
         compare_rules: false,
     };
-    let listed = query(&context.connection, |server: Admin| {
-        server.list_configs(request.clone())
-    })
-    .await?;
+    let listed = query(&context.connection, Admin::list_configs, request).await?;
     if listed.filtered {
         warn("you may not read every document, so some may be missing");
     }
@@ -75,9 +72,7 @@ pub(crate) async fn all_with_drift(
         namespace: "*".to_owned(),
         compare_rules: true,
     };
-    let listed = query(connection, |server: Admin| {
-        server.list_configs(request.clone())
-    });
+    let listed = query(connection, Admin::list_configs, request);
     Ok(listed.await?.documents)
 }
 
@@ -90,10 +85,7 @@ pub(super) async fn source(
         document: Some(document),
         version,
     };
-    query(&context.connection, |server: Admin| {
-        server.get_config(request.clone())
-    })
-    .await
+    query(&context.connection, Admin::get_config, request).await
 }
 
 pub(super) async fn list(context: &Context) -> Ending {
@@ -155,10 +147,7 @@ pub(super) async fn get(context: &Context, given: Get) -> Ending {
             profiles: given.profiles.profiles,
             ..ReadConfigRequest::default()
         };
-        let event = query(&context.connection, |server: Admin| {
-            server.read_config(request.clone())
-        })
-        .await?;
+        let event = query(&context.connection, Admin::read_config, request).await?;
         if event.is_stale {
             warn("the server has no leader, so it may lack changes");
         }
@@ -199,10 +188,7 @@ pub(super) async fn versions(context: &Context, name: Name) -> Ending {
     let request = ListConfigVersionsRequest {
         document: Some(name.key(context)?),
     };
-    let listed = query(&context.connection, |server: Admin| {
-        server.list_config_versions(request.clone())
-    })
-    .await?;
+    let listed = query(&context.connection, Admin::list_config_versions, request).await?;
     let (document, versions) = (
         listed.document.unwrap_or_default(),
         listed.versions.into_iter(),
@@ -255,12 +241,8 @@ pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
             dry_run: true,
             ..Default::default()
         };
-        let changes = query(&context.connection, |server: Admin| {
-            server.publish_config(request.clone())
-        })
-        .await?
-        .changes;
-        let diff = String::from_iter(changes.into_iter().map(|change| change.diff));
+        let planned = query(&context.connection, Admin::publish_config, request).await?;
+        let diff = String::from_iter(planned.changes.into_iter().map(|change| change.diff));
         (diff.clone(), json!({"diff": diff}))
     } else {
         let request = DiffConfigRequest {
@@ -268,10 +250,7 @@ pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
             from: given.from.unwrap_or(0),
             to: given.to.unwrap_or(0),
         };
-        let compared = query(&context.connection, |server: Admin| {
-            server.diff_config(request.clone())
-        })
-        .await?;
+        let compared = query(&context.connection, Admin::diff_config, request).await?;
         (
             compared.diff.clone(),
             json!({"from": compared.from, "to": compared.to, "diff": compared.diff}),

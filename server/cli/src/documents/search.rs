@@ -89,10 +89,7 @@ async fn collect(context: &Context, given: Search) -> Result<SearchConfigsRespon
             limit: given.limit - found.documents.len() as u32,
             after: found.next.take(),
         };
-        let page = query(&context.connection, |server: Admin| {
-            server.search_configs(request.clone())
-        })
-        .await?;
+        let page = query(&context.connection, Admin::search_configs, request).await?;
         found.documents.extend(page.documents);
         found.encrypted += page.encrypted;
         found.filtered |= page.filtered;

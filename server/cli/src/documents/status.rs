@@ -63,10 +63,7 @@ async fn get(
         document: Some(key.clone()),
         limit,
     };
-    Box::pin(query(&context.connection, |server: Admin| {
-        server.config_status(request.clone())
-    }))
-    .await
+    Box::pin(query(&context.connection, Admin::config_status, request)).await
 }
 
 /// Such as `version 3 is current; version 4 is running at 10%: holding for another 1m`.

@@ -11,6 +11,7 @@ use quorate_documents::selection;
 use quorate_proto::v1::{
     ConfigEvent, ConfigListener, ConfigReport, ConfigUpdate, ReadConfigRequest,
 };
+use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
@@ -314,19 +315,15 @@ async fn poll(context: &Context, request: &ReadConfigRequest) -> Result<ConfigEv
     };
     let reach = |wants_leader: bool| {
         let at_once = &at_once;
-        first(
-            &context.connection,
-            context.timeout,
-            move |server: quorate_server_admin::Admin| async move {
-                match server.read_config(at_once.clone()).await {
-                    Ok(event) if wants_leader && event.is_stale => {
-                        Err(quorate_server_base::service_error::no_leader())
-                    }
-                    Err(error) if error.code() == ErrorCode::Unavailable => Err(error),
-                    result => Ok((server, result)),
+        first(&context.connection, move |server: Admin| async move {
+            match server.read_config(at_once.clone()).await {
+                Ok(event) if wants_leader && event.is_stale => {
+                    Err(quorate_server_base::service_error::no_leader())
                 }
-            },
-        )
+                Err(error) if error.code() == ErrorCode::Unavailable => Err(error),
+                result => Ok((server, result)),
+            }
+        })
     };
     let (server, event) = match reach(true).await {
         Ok(reached) => reached,
@@ -337,12 +334,7 @@ async fn poll(context: &Context, request: &ReadConfigRequest) -> Result<ConfigEv
         return Ok(event);
     }
     let silent = |_| Failure::new(Exit::Unavailable, "the server does not respond");
-    answer(
-        timeout(
-            POLL_WAIT + context.timeout,
-            server.read_config(request.clone()),
-        )
-        .await
-        .map_err(silent)?,
-    )
+    let reading = server.read_config(request.clone());
+    let response = timeout(POLL_WAIT + context.timeout, reading).await;
+    answer(response.map_err(silent)?)
 }

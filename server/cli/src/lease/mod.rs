@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 pub(super) use self::id::LeaseId;
 use super::command::Signals;
 use super::output::{Format, bytes};
-use super::reach::first;
+use super::reach::first_within;
 use super::{Context, Ending, failure, seconds};
 
 pub(super) const EXAMPLES: &str = "\
@@ -106,10 +106,8 @@ pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Ending 
 async fn grant(context: &Context, ttl: Duration) -> Result<(), Failure> {
     let ttl = ttl.as_secs_f64().ceil() as i64;
     // If a response is lost, the lease of that attempt has no keys and expires unnoticed.
-    let granted = call(context, context.timeout, |leases| async move {
-        leases.lease_grant(LeaseGrantRequest { id: 0, ttl }).await
-    });
-    let granted = granted.await?;
+    let grant = |server: Admin| server.lease_grant(LeaseGrantRequest { id: 0, ttl });
+    let granted = call(context, context.timeout, grant).await?;
     let id = lease_id(granted.id);
     let json = json!({ "id": id, "ttl_seconds": granted.ttl });
     context.printer.step(&[&id], &json)
@@ -271,7 +269,7 @@ async fn call<T, Response: Future<Output = Result<T, ServiceError>>>(
     request: impl Fn(Admin) -> Response,
 ) -> Result<T, Failure> {
     let connection = context.connection_for_keys().await;
-    let outcome = first(&connection, timeout, |channel| {
+    let outcome = first_within(&connection, timeout, |channel| {
         let response = request(channel);
         async move {
             match response.await {

@@ -62,14 +62,11 @@ pub(super) async fn fetch(
     service: &v1::ServiceKey,
     revision: u64,
 ) -> Result<v1::GetPolicyResponse, Failure> {
-    let request = &v1::GetPolicyRequest {
+    let request = v1::GetPolicyRequest {
         service: Some(service.clone()),
         revision,
     };
-    query(connection, |channel: Admin| {
-        channel.get_policy(request.clone())
-    })
-    .await
+    query(connection, Admin::get_policy, request).await
 }
 
 /// A policy's revisions, newest first.
@@ -77,11 +74,11 @@ pub(super) async fn revisions(
     connection: &Connection,
     service: &v1::ServiceKey,
 ) -> Result<Vec<v1::PolicyRevision>, Failure> {
-    let request = &v1::PolicyHistoryRequest {
+    let request = v1::PolicyHistoryRequest {
         service: Some(service.clone()),
     };
-    let send = |channel: Admin| channel.policy_history(request.clone());
-    Ok(query(connection, send).await?.revisions)
+    let history = query(connection, Admin::policy_history, request).await?;
+    Ok(history.revisions)
 }
 
 pub(super) async fn get(
@@ -131,13 +128,12 @@ pub(super) async fn get(
 pub(super) async fn list(connection: &Connection) -> Ending {
     let mut all: Vec<v1::PolicyRevision> = Vec::new();
     loop {
-        let request = &v1::ListPoliciesRequest {
+        let request = v1::ListPoliciesRequest {
             namespace: connection.listed_namespace().to_owned(),
             after: all.last().and_then(|last| last.service.clone()),
             ..Default::default()
         };
-        let send = |channel: Admin| channel.list_policies(request.clone());
-        let page = query(connection, send).await?;
+        let page = query(connection, Admin::list_policies, request).await?;
         all.extend(page.policies);
         if !page.more {
             warn_if_filtered(page.filtered);
@@ -214,7 +210,7 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
         .caller
         .map(|name| service_key(connection, &name))
         .transpose()?;
-    let request = &v1::ExplainPolicyRequest {
+    let request = v1::ExplainPolicyRequest {
         service: Some(service_key(connection, &arguments.service)?),
         caller: policy_json::caller_name(caller.as_ref()),
         zone: arguments.zone.unwrap_or_default(),
@@ -232,10 +228,7 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
             .transpose()?
             .unwrap_or_default(),
     };
-    let way = query(connection, |channel: Admin| {
-        channel.explain_policy(request.clone())
-    })
-    .await?;
+    let way = query(connection, Admin::explain_policy, request).await?;
     let printer = Printer::new(connection.output);
     if printer.format() == Format::Json {
         printer.json(&json!(policy_json::explanation(way)))?;

@@ -186,11 +186,11 @@ async fn fetch(
     connection: &Connection,
     service: v1::ServiceKey,
 ) -> Result<(v1::ServiceKey, PolicyStatusResponse), Failure> {
-    let request = &v1::PolicyStatusRequest {
+    let request = v1::PolicyStatusRequest {
         service: Some(service.clone()),
     };
-    let send = |channel: Admin| channel.policy_status(request.clone());
-    Ok((service, query(connection, send).await?))
+    let status = query(connection, Admin::policy_status, request).await?;
+    Ok((service, status))
 }
 
 fn summary(service: &v1::ServiceKey, status: &PolicyStatusResponse) -> String {

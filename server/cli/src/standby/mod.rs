@@ -172,18 +172,14 @@ async fn reach(
     may_be_stale: bool,
 ) -> Result<(Admin, StandbyStatusResponse), Failure> {
     let query = |serializable| {
-        first(
-            connection,
-            connection.request_timeout,
-            move |server: Admin| async move {
-                let request = StandbyStatusRequest { serializable };
-                match server.standby_status(request).await {
-                    Ok(status) => Ok(Some((server, status))),
-                    Err(status) if status.code() == ErrorCode::Unimplemented => Ok(None),
-                    Err(status) => Err(status),
-                }
-            },
-        )
+        first(connection, move |server: Admin| async move {
+            let request = StandbyStatusRequest { serializable };
+            match server.standby_status(request).await {
+                Ok(status) => Ok(Some((server, status))),
+                Err(status) if status.code() == ErrorCode::Unimplemented => Ok(None),
+                Err(status) => Err(status),
+            }
+        })
     };
     let found = match Box::pin(query(false)).await {
         Err(failure) if may_be_stale && failure.exit() == Exit::Unavailable => {

@@ -54,11 +54,11 @@ impl Scope {
 async fn fetch(connection: &Connection, first: &TrafficQuery) -> Result<TrafficResponse, Failure> {
     let mut all = TrafficResponse::default();
     loop {
-        let request = &TrafficQuery {
+        let request = TrafficQuery {
             after: all.next.take(),
             ..first.clone()
         };
-        let mut page = query(connection, |client: Admin| client.query(request.clone())).await?;
+        let mut page = query(connection, Admin::query, request).await?;
         all.services.append(&mut page.services);
         if page.partial.is_empty() {
             page.partial = all.partial;
