@@ -14,10 +14,10 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use serde_json::Value;
 
+use super::Connection;
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::{first, no_quorum};
-use super::{Connection, Ending};
 
 /// The audit information that is recorded with a change.
 #[derive(Args, Clone, Debug)]
@@ -99,7 +99,7 @@ pub(super) async fn submit(admin: &Admin, what: What, signing: Signing) -> Resul
 }
 
 /// `quorate audit`.
-pub(super) async fn audit(connection: Connection) -> Ending {
+pub(super) async fn audit(connection: Connection) -> Result<(), Failure> {
     let (admin, _) = reach(&connection).await?;
     let records = match admin.decisions(DecisionsRequest {}).await {
         Err(status) if status.code() == ErrorCode::PermissionDenied => None,
@@ -112,8 +112,7 @@ pub(super) async fn audit(connection: Connection) -> Ending {
     let rows = records
         .into_iter()
         .map(|one| (vec![one.action.into()], one.signature));
-    print_signed(&connection, &["action"], rows)?;
-    Ok(0.into())
+    print_signed(&connection, &["action"], rows)
 }
 
 /// Connects to a server that responds, and returns it with its slot table.

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::admin::answer;
 use super::output::{Format, Printer};
 use super::reach::first;
-use super::{Connection, Ending, Required, With, role};
+use super::{Connection, Required, With, role};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -41,7 +41,7 @@ pub enum AuthCommand {
     Whoami,
 }
 
-pub(super) async fn run(command: With<Required<AuthCommand>>) -> Ending {
+pub(super) async fn run(command: With<Required<AuthCommand>>) -> Result<(), Failure> {
     let server = Server::reach(&command.connection).await?;
     match command.arguments.action {
         AuthCommand::Enable => {
@@ -92,7 +92,7 @@ async fn enable(server: &Server) -> Result<(), Failure> {
     server.within_timeout(enabling).await.map(drop)
 }
 
-async fn whoami(server: &Server) -> Ending {
+async fn whoami(server: &Server) -> Result<(), Failure> {
     let request = WhoAmIRequest {};
     let me = server.call(Admin::who_am_i, request).await?;
     if server.printer.format() == Format::Json {
@@ -101,14 +101,13 @@ async fn whoami(server: &Server) -> Ending {
             "user": me.auth_enabled.then_some(&me.user),
             "roles": me.roles.iter().map(role::document).collect::<Vec<_>>(),
             "auth_revision": me.auth_revision,
-        }))?;
+        }))
     } else if me.auth_enabled {
         server.line(&format!("User: {}", me.user))?;
-        role::print_table(server, &me.roles)?;
+        role::print_table(server, &me.roles)
     } else {
-        server.line("Authentication is disabled: every client may do everything")?;
+        server.line("Authentication is disabled: every client may do everything")
     }
-    Ok(0.into())
 }
 
 /// The first server that responds, and how to print what it says.
@@ -164,9 +163,9 @@ impl Server {
     }
 
     /// Ends a command with a sentence, or with a JSON document.
-    pub(super) fn done(&self, sentence: &str, document: &Value) -> Ending {
+    pub(super) fn done(&self, sentence: &str, document: &Value) -> Result<(), Failure> {
         self.printer.step(&[sentence], document)?;
-        Ok(0.into())
+        Ok(())
     }
 
     /// A line of the output for people.

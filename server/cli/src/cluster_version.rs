@@ -3,10 +3,11 @@
 use clap::Subcommand;
 use quorate_proto::v1::{ClusterVersionRequest, HoldClusterVersionRequest};
 use quorate_server_admin::Admin;
+use quorate_server_base::failure::Failure;
 
+use super::Group;
 use super::output::Printer;
 use super::reach::first;
-use super::{Ending, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -26,7 +27,7 @@ pub enum Change {
     Release,
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Change>) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Change>) -> Result<(), Failure> {
     let query = |channel: Admin| async move {
         match action {
             None => channel.cluster_version(ClusterVersionRequest {}).await,
@@ -61,6 +62,5 @@ pub(super) async fn run(Group { action, connection }: Group<Change>) -> Ending {
         "supported",
         "allowed",
     ];
-    Printer::new(connection.output).rows(&columns, rows.collect())?;
-    Ok(0.into())
+    Printer::new(connection.output).rows(&columns, rows.collect())
 }

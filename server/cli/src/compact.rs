@@ -8,7 +8,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::reach::first;
-use super::{Context, Ending, admin, failure, progress};
+use super::{Context, admin, failure, progress};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub struct CompactArguments {
     consent: crate::consent::Consent,
 }
 
-pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Result<(), Failure> {
     // Every linearizable read returns the cluster's current revision.
     let any_key = RangeOptions::key("\0").count_only();
     let current = context.call(context.client.range(any_key)).await?.revision;
@@ -88,7 +88,7 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Endin
              'quorate compact --all'",
         );
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// Whether there was anything to compact. The request has no timeout: it takes as long as the history is large.

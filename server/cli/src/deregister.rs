@@ -7,10 +7,10 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
+use super::Connection;
 use super::admin::Signing;
 use super::output::Printer;
 use super::registry_calls::{call, explain, key};
-use super::{Connection, Ending};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,7 +39,7 @@ pub struct DeregisterArguments {
     connection: Connection,
 }
 
-pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
+pub(super) async fn run(arguments: DeregisterArguments) -> Result<(), Failure> {
     let (connection, service) = (&arguments.connection, &arguments.service);
     let targets = find(&arguments).await?;
     // Checked first, so that an address is removed as a whole or not at all.
@@ -75,7 +75,7 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Ending {
     } else {
         "a provider that is still running may register again; to keep it out, use 'quorate override out'"
     });
-    Ok(0.into())
+    Ok(())
 }
 
 fn address(story: &InstanceStory) -> Option<&str> {

@@ -17,7 +17,7 @@ use super::admin::{Signing, once, query, reach_channel, service_key};
 use super::auth::warn_if_filtered;
 use super::input_file::{file_name, read_text};
 use super::output::{Format, Printer};
-use super::{Connection, Ending, Group};
+use super::{Connection, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -67,18 +67,17 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
     match action.unwrap_or(Action::List) {
-        Action::List => list(&connection).await?,
+        Action::List => list(&connection).await,
         Action::Apply {
             file,
             dry_run,
             signing,
-        } => apply(&connection, &file, dry_run, signing).await?,
-        Action::Get { name } => get(&connection, &name).await?,
-        Action::Delete { name, signing } => delete(&connection, &name, signing).await?,
+        } => apply(&connection, &file, dry_run, signing).await,
+        Action::Get { name } => get(&connection, &name).await,
+        Action::Delete { name, signing } => delete(&connection, &name, signing).await,
     }
-    Ok(0.into())
 }
 
 /// The gateways that the user may see.

@@ -37,7 +37,7 @@ pub struct GetArguments {
     keys_only: bool,
 }
 
-pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
+pub(super) async fn get(context: &Context, arguments: GetArguments) -> Result<(), Failure> {
     let key = arguments.key.as_str();
     let (range, missing) = if arguments.prefix {
         (RangeOptions::prefix(key), "no keys found with prefix")
@@ -79,7 +79,7 @@ pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending {
             printer.rows(&columns, rows)?;
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
 const VALUE_COLUMN: usize = 1;
@@ -114,7 +114,7 @@ pub struct PutArguments {
     lease: Option<LeaseId>,
 }
 
-pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
+pub(super) async fn put(context: &Context, arguments: PutArguments) -> Result<(), Failure> {
     let value = match arguments.value.as_str() {
         "-" => standard_input()?,
         value => value.as_bytes().to_vec(),
@@ -132,8 +132,7 @@ pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending {
     context.printer.step(
         &[&format!("revision {}", put.revision)],
         &json!({ "revision": put.revision }),
-    )?;
-    Ok(0.into())
+    )
 }
 
 /// More than any server takes: enough to be refused there with the right words.
@@ -193,7 +192,7 @@ pub struct WatchArguments {
     revision: Option<i64>,
 }
 
-pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Ending {
+pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Result<(), Failure> {
     let mut signals = Signals::catch()?;
     let mut options = WatchOptions::new();
     if arguments.prefix {
@@ -207,12 +206,12 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Endin
     loop {
         let batch = tokio::select! {
             batch = batches.next() => batch,
-            _ = signals.next() => return Ok(0.into()),
+            _ = signals.next() => return Ok(()),
         };
         let batch = match batch {
             Some(Ok(batch)) => batch,
             Some(Err(error)) => return Err(failure(&error)),
-            None => return Ok(0.into()),
+            None => return Ok(()),
         };
         for event in &batch.events {
             let kv = &event.kv;

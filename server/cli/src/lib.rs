@@ -159,13 +159,18 @@ impl Connection {
     /// The TLS options and the credentials, from their files or a prompt.
     fn dialer(&self) -> Result<&Dialer, Failure> {
         let dialer = self.dialer.get_or_init(|| {
-            let builder = Client::builder()
-                .endpoints(self.endpoints.clone())
-                .request_timeout(self.request_timeout);
-            let builder = self.backup.apply(builder, &self.endpoints);
-            self.dialer_of(self.security.apply(login::saved::apply(self, builder))?)
+            let builder = login::saved::apply(self, self.builder());
+            self.dialer_of(self.security.apply(builder)?)
         });
         dialer.as_ref().map_err(failure)
+    }
+
+    /// A client's builder with the endpoints, their backup and the timeout.
+    fn builder(&self) -> quorate::Builder {
+        let builder = Client::builder()
+            .endpoints(self.endpoints.clone())
+            .request_timeout(self.request_timeout);
+        self.backup.apply(builder, &self.endpoints)
     }
 }
 
@@ -411,11 +416,11 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Why(arguments) => why::run(arguments).await,
         ClientCommand::Top(arguments) => Box::pin(traffic::top::run(arguments)).await,
         ClientCommand::Graph(arguments) => Box::pin(traffic::graph::run(arguments)).await,
-        ClientCommand::Register(with) => Box::pin(with.run(register::run)).await,
+        ClientCommand::Register(with) => return Box::pin(with.run(register::run)).await,
         ClientCommand::Deregister(arguments) => deregister::run(arguments).await,
         ClientCommand::Persistent(arguments) => persistent::run(arguments).await,
         ClientCommand::Override(arguments) => overrides::run(arguments).await,
-        ClientCommand::Policy(arguments) => Box::pin(policy::run(*arguments)).await,
+        ClientCommand::Policy(arguments) => return Box::pin(policy::run(*arguments)).await,
         ClientCommand::Rollout(arguments) => Box::pin(rollout::run(arguments)).await,
         ClientCommand::Alerts(arguments) => Box::pin(alerts::run(arguments)).await,
         ClientCommand::Gateway(arguments) => Box::pin(gateway::run(*arguments)).await,
@@ -431,7 +436,7 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Link(arguments) => Box::pin(link::run(*arguments)).await,
         ClientCommand::Get(with) => with.run(kv::get).await,
         ClientCommand::Put(with) => with.run(kv::put).await,
-        ClientCommand::Del(with) => with.run(kv::del).await,
+        ClientCommand::Del(with) => return with.run(kv::del).await,
         ClientCommand::Watch(with) => with.run(kv::watch).await,
         ClientCommand::Config(with) => {
             // Its commands read the namespace themselves, and 'list' also takes '*'.
@@ -441,19 +446,19 @@ async fn answer(command: ClientCommand) -> Ending {
         }
         ClientCommand::Lease(with) => with.run(lease::run).await,
         ClientCommand::Locks(with) => with.run(locks::run).await,
-        ClientCommand::Lock(with) => with.run(lock::run).await,
-        ClientCommand::Elect(with) => with.run(elect::run).await,
-        ClientCommand::Barrier(with) => Box::pin(with.run(barrier::run)).await,
-        ClientCommand::Once(with) => Box::pin(with.run(once::run)).await,
-        ClientCommand::Schedule(with) => Box::pin(with.run(schedule::run)).await,
-        ClientCommand::Queue(with) => Box::pin(with.run(queue::run)).await,
-        ClientCommand::Partitions(with) => Box::pin(with.run(partitions::run)).await,
-        ClientCommand::Snapshot(arguments) => snapshot::run(arguments).await,
+        ClientCommand::Lock(with) => return with.run(lock::run).await,
+        ClientCommand::Elect(with) => return with.run(elect::run).await,
+        ClientCommand::Barrier(with) => return Box::pin(with.run(barrier::run)).await,
+        ClientCommand::Once(with) => return Box::pin(with.run(once::run)).await,
+        ClientCommand::Schedule(with) => return Box::pin(with.run(schedule::run)).await,
+        ClientCommand::Queue(with) => return Box::pin(with.run(queue::run)).await,
+        ClientCommand::Partitions(with) => return Box::pin(with.run(partitions::run)).await,
+        ClientCommand::Snapshot(arguments) => return snapshot::run(arguments).await,
         ClientCommand::Standby(arguments) => Box::pin(standby::run(arguments)).await,
         ClientCommand::Compact(with) => with.without_backup().run(compact::run).await,
-        ClientCommand::Defrag(connection) => defrag::run(connection).await,
-        ClientCommand::Status(with) => with.without_backup().run(status::run).await,
-        ClientCommand::Doctor(with) => with.without_backup().run(doctor::run).await,
+        ClientCommand::Defrag(connection) => return defrag::run(connection).await,
+        ClientCommand::Status(with) => return with.without_backup().run(status::run).await,
+        ClientCommand::Doctor(with) => return with.without_backup().run(doctor::run).await,
         ClientCommand::Slots(arguments) => slots::run(arguments).await,
         ClientCommand::Resize(arguments) => resize::run(arguments).await,
         ClientCommand::Cert(arguments) => cert::run(arguments).await,
@@ -461,39 +466,36 @@ async fn answer(command: ClientCommand) -> Ending {
         ClientCommand::Wait(arguments) => wait::run(arguments).await,
         ClientCommand::ClusterVersion(arguments) => cluster_version::run(arguments).await,
         ClientCommand::Member(arguments) => member::run(arguments).await,
-    }
+    }?;
+    Ok(ExitCode::SUCCESS)
 }
 
 impl<A: Args> With<A> {
     /// Runs a command on a client of its own, and closes that whatever happened.
-    pub async fn run(self, command: impl AsyncFnOnce(&Context, A) -> Ending) -> Ending {
+    pub async fn run<T>(
+        self,
+        command: impl AsyncFnOnce(&Context, A) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
         self.run_configured(|builder| builder, command).await
     }
 
     /// The same, with more options for the client.
-    pub async fn run_configured(
+    pub async fn run_configured<T>(
         self,
         configure: impl FnOnce(quorate::Builder) -> quorate::Builder,
-        command: impl AsyncFnOnce(&Context, A) -> Ending,
-    ) -> Ending {
-        let Connection {
-            backup, endpoints, ..
-        } = &self.connection;
-        let client = configure(
-            backup
-                .apply(Client::builder(), endpoints)
-                .namespace(&self.connection.namespace),
-        )
-        .endpoints(self.connection.endpoints.clone())
-        .request_timeout(self.connection.request_timeout)
-        .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
-        .build_with(self.connection.dialer()?.clone())
-        .map_err(|error| failure(&error))?;
+        command: impl AsyncFnOnce(&Context, A) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let connection = self.connection;
+        let builder = connection.builder().namespace(&connection.namespace);
+        let client = configure(builder)
+            .client_name(concat!("quorate-cli/", env!("CARGO_PKG_VERSION")))
+            .build_with(connection.dialer()?.clone())
+            .map_err(|error| failure(&error))?;
         let context = Context {
             client,
-            timeout: self.connection.request_timeout,
-            printer: Printer::new(self.connection.output),
-            connection: self.connection,
+            timeout: connection.request_timeout,
+            printer: Printer::new(connection.output),
+            connection,
         };
         let ending = command(&context, self.arguments).await;
         context.client.close().await;

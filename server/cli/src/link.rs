@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::admin::{once, once_with};
 use super::input_file::read_text;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, Signed, progress, seconds, seconds_or_zero};
+use super::{Connection, Signed, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -123,7 +123,7 @@ pub struct ImportArguments {
     no_wait: bool,
 }
 
-pub(super) async fn run(arguments: Signed<Action>) -> Ending {
+pub(super) async fn run(arguments: Signed<Action>) -> Result<(), Failure> {
     let Signed {
         action,
         signing,
@@ -170,7 +170,7 @@ pub(super) async fn run(arguments: Signed<Action>) -> Ending {
                 "the export to {region} is changed, and its token stays valid; --new-token prints another"
             ));
             if Printer::new(connection.output).format() == Format::Table {
-                return Ok(0.into());
+                return Ok(());
             }
             String::new()
         }
@@ -198,10 +198,9 @@ pub(super) async fn run(arguments: Signed<Action>) -> Ending {
     };
     let printer = Printer::new(connection.output);
     match printer.format() {
-        Format::Table => printer.raw(text.as_bytes())?,
-        Format::Json => printer.json(&document)?,
+        Format::Table => printer.raw(text.as_bytes()),
+        Format::Json => printer.json(&document),
     }
-    Ok(0.into())
 }
 
 fn read_optional(path: Option<&Path>, subject: &str) -> Result<Vec<u8>, Failure> {
@@ -287,18 +286,17 @@ async fn until_up(connection: &Connection, region: &str) -> Result<LinkImport, F
     progress::during(|| format!("waiting for the services of {region}"), wait).await
 }
 
-fn print(connection: &Connection, links: &Links) -> Ending {
+fn print(connection: &Connection, links: &Links) -> Result<(), Failure> {
     let printer = Printer::new(connection.output);
     if !links.unreachable.is_empty() {
         let members = printable(&links.unreachable.join(", "), usize::MAX).to_string();
         warn(format!("no state from {members}; check 'quorate status'"));
     }
     if printer.format() == Format::Json {
-        return printer.json(&json!(links)).map(|()| 0.into());
+        return printer.json(&json!(links));
     }
     let Some(region) = &links.region else {
-        printer.raw(b"this cluster has no region; name it with 'quorate link region NAME'")?;
-        return Ok(0.into());
+        return printer.raw(b"this cluster has no region; name it with 'quorate link region NAME'");
     };
     let drain = match (links.drained_percent, links.drain_target_percent) {
         (0, 0) => String::new(),
@@ -334,5 +332,5 @@ fn print(connection: &Connection, links: &Links) -> Ending {
         });
         printer.rows(&["export", "streams", "services"], rows.collect())?;
     }
-    Ok(0.into())
+    Ok(())
 }

@@ -16,10 +16,10 @@ use quorate_store::LockMode;
 use quorate_types::input;
 use serde_json::Value;
 
+use super::Context;
 use super::output::bytes;
 use super::reach::first;
 use super::scan::Scan;
-use super::{Context, Ending};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -96,7 +96,7 @@ struct Contender<'a> {
     blocked_by: Option<&'a Key>,
 }
 
-pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Result<(), Failure> {
     let name = arguments.name.as_deref().unwrap_or_default();
     let is_exact = arguments.name.is_some() && !arguments.prefix;
     let prefix = format!("{name}{}", if is_exact { "/" } else { "" });
@@ -128,7 +128,7 @@ pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending 
             contenders.len()
         ));
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// All keys with a prefix, in order, and the revision at which they were read.

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::output::{Format, Printer};
 use super::reach::{self, Unanswered};
 use super::survey::member_statuses;
-use super::{Connection, Ending, Required};
+use super::{Connection, Required};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -97,7 +97,7 @@ pub enum MemberCommand {
     },
 }
 
-pub(super) async fn run(arguments: Required<MemberCommand>) -> Ending {
+pub(super) async fn run(arguments: Required<MemberCommand>) -> Result<(), Failure> {
     match arguments.action {
         MemberCommand::List { connection } => match Cluster::try_reach(&connection).await {
             Ok(cluster) => cluster.print().await?,
@@ -172,7 +172,7 @@ pub(super) async fn run(arguments: Required<MemberCommand>) -> Ending {
             cluster.show().await?;
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// Among ids and names, the id of a member by either.

@@ -12,7 +12,7 @@ use quorate_types::input;
 
 use super::admin::{decide, print_signed};
 use super::registry_calls::call;
-use super::{Connection, Ending, Signed};
+use super::{Connection, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -71,7 +71,7 @@ pub struct Target {
     zone: Option<String>,
 }
 
-pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Ending {
+pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Result<(), Failure> {
     let connection = &arguments.connection;
     let read = |target: Target| OverrideTarget {
         namespace: match (&target.service, &*connection.namespace) {
@@ -123,8 +123,7 @@ pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Ending {
             one.signature,
         )
     });
-    print_signed(connection, &["target", "effect"], rows)?;
-    Ok(0.into())
+    print_signed(connection, &["target", "effect"], rows)
 }
 
 /// Whether no registered instance matches.

@@ -15,7 +15,7 @@ use super::admin::{decide, reach, submit};
 use super::output::{Format, Printer};
 use super::register::instance::{InstanceArguments, ProbeArguments};
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, discover, key, out_of_service};
-use super::{Connection, Ending, Signed};
+use super::{Connection, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -62,7 +62,7 @@ const COLUMNS: [&str; 6] = [
     "interval_ms",
 ];
 
-pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
+pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Result<(), Failure> {
     let connection = &arguments.connection;
     let printer = Printer::new(connection.output);
     let what = match arguments.action {
@@ -70,8 +70,7 @@ pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
         Some(PersistentCommand::List) => {
             let all = decide(connection, None, arguments.signing).await?.instances;
             let columns = [&COLUMNS[..], &["status"]].concat();
-            printer.rows(&columns, rows_with_status(connection, &all).await?)?;
-            return Ok(0.into());
+            return printer.rows(&columns, rows_with_status(connection, &all).await?);
         }
         Some(PersistentCommand::Add(addition)) => Some(add(*addition, connection)?),
         Some(PersistentCommand::Remove { service, id }) => {
@@ -98,7 +97,7 @@ pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending {
             printer.rows(&COLUMNS, all.into_iter().map(row).collect())?;
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// Reads each service once. The definitions are in the order of their services.

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Signing, once};
 use super::output::{Format, Printer};
-use super::{Connection, Ending, Group, failure};
+use super::{Connection, Group, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -105,21 +105,20 @@ impl Target {
     }
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
     match action {
-        None => list(&connection, None, None).await?,
-        Some(Action::List { kind, name }) => list(&connection, kind, name).await?,
-        Some(Action::Set(change)) => set(&connection, *change).await?,
+        None => list(&connection, None, None).await,
+        Some(Action::List { kind, name }) => list(&connection, kind, name).await,
+        Some(Action::Set(change)) => set(&connection, *change).await,
         Some(Action::Delete { target, signing }) => {
             let request = v1::DeleteQuotaRequest {
                 subject: target.subject().to_wire(),
                 signature: Some(signing.into()),
             };
             let deleted = once(&connection, Admin::delete_quota, request).await?;
-            report(&connection, &target, deleted, "deleted")?;
+            report(&connection, &target, deleted, "deleted")
         }
     }
-    Ok(0.into())
 }
 
 async fn set(connection: &Connection, set: Set) -> Result<(), Failure> {

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::plan::{Group, State, Step};
 use super::admin::Signing;
-use super::{Connection, Ending, reach, seconds};
+use super::{Connection, reach, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,7 @@ fn group_size(text: &str) -> Result<(String, u32), String> {
     }
 }
 
-pub(super) async fn run(arguments: ResizeArguments) -> Ending {
+pub(super) async fn run(arguments: ResizeArguments) -> Result<(), Failure> {
     let mut sizes = BTreeMap::new();
     for (name, size) in arguments.groups {
         if sizes.insert(name.clone(), size).is_some() {
@@ -83,7 +83,7 @@ pub(super) async fn run(arguments: ResizeArguments) -> Ending {
         progress: String::new(),
     };
     match timeout(arguments.timeout, resize.finish()).await {
-        Ok(finished) => finished.map(|()| 0.into()),
+        Ok(finished) => finished,
         Err(_) => Err(Failure::new(
             Exit::NotAcquired,
             format!(

@@ -26,7 +26,7 @@ use tonic::metadata::MetadataValue;
 
 use super::auth::{ROOT, Server};
 use super::output::Format;
-use super::{Connection, Ending, Required, With};
+use super::{Connection, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -157,7 +157,7 @@ pub struct Services {
     all_namespaces: bool,
 }
 
-pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
+pub(super) async fn run(command: With<Required<RoleCommand>>) -> Result<(), Failure> {
     let connection = &command.connection;
     let server = &Server::reach(connection).await?;
     let (role, outcome) = match command.arguments.action {
@@ -167,8 +167,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
                 .call(Admin::role_list, AuthRoleListRequest {})
                 .await?;
             let rows = listed.roles.into_iter().map(|name| vec![name.into()]);
-            server.printer.rows(&["role"], rows.collect())?;
-            return Ok(0.into());
+            return server.printer.rows(&["role"], rows.collect());
         }
         RoleCommand::Add(Role { name }) => {
             let request = AuthRoleAddRequest { name: name.clone() };
@@ -253,13 +252,12 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending {
     server.done(&format!("Role {role} {outcome}"), &json!({"role": role}))
 }
 
-async fn get(server: &Server, name: String) -> Ending {
+async fn get(server: &Server, name: String) -> Result<(), Failure> {
     let role = rights(server, name).await?;
     match server.printer.format() {
-        Format::Json => server.printer.json(&document(&role))?,
-        Format::Table => print_table(server, &[role])?,
+        Format::Json => server.printer.json(&document(&role)),
+        Format::Table => print_table(server, &[role]),
     }
-    Ok(0.into())
 }
 
 /// Fetches a role's rights.

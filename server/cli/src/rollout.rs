@@ -20,7 +20,7 @@ use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
 use super::consent::Consent;
 use super::output::{Format, Printer};
-use super::{Connection, Ending, Group, progress, seconds};
+use super::{Connection, Group, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -92,7 +92,7 @@ pub struct Shift {
     consent: Consent,
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
     let consent = match &action {
         Some(Action::Promote { shift, .. } | Action::Abort(shift)) => shift.consent,
         _ => Consent::default(),
@@ -127,8 +127,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
     };
     let printer = Printer::new(connection.output);
     if !subject.wait {
-        print(&printer, &rollout)?;
-        return Ok(0.into());
+        return print(&printer, &rollout);
     }
     let following = follow(&connection, &printer, &service, rollout);
     let timeout = subject.timeout.unwrap_or(Duration::MAX);
@@ -170,7 +169,7 @@ pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result
     Box::pin(query(connection, Admin::get_rollout, request)).await
 }
 
-async fn list(connection: &Connection) -> Ending {
+async fn list(connection: &Connection) -> Result<(), Failure> {
     let namespace = connection.namespace.clone();
     let request = ListRolloutsRequest { namespace };
     let listed = query(connection, Admin::list_rollouts, request).await?;
@@ -180,7 +179,7 @@ async fn list(connection: &Connection) -> Ending {
         listed.rollouts.iter().map(to_json),
     );
     if printer.format() == Format::Json {
-        printer.json(&rollouts.collect())?;
+        printer.json(&rollouts.collect())
     } else {
         let columns = [
             "namespace",
@@ -191,9 +190,8 @@ async fn list(connection: &Connection) -> Ending {
             "reason",
         ];
         let rows = rollouts.map(|rollout| columns.map(|name| rollout[name].clone()).into());
-        printer.rows(&columns, rows.collect())?;
+        printer.rows(&columns, rows.collect())
     }
-    Ok(0.into())
 }
 
 /// Prints each transition, from the latest one on, until the rollout stops running.
@@ -202,14 +200,14 @@ async fn follow(
     printer: &Printer,
     service: &ServiceKey,
     mut rollout: Rollout,
-) -> Ending {
+) -> Result<(), Failure> {
     let mut from = rollout.events.len().saturating_sub(1);
     loop {
         for index in from..rollout.events.len() {
             print_event(printer, &rollout, index)?;
         }
         let (exit, advice) = match rollout.state() {
-            RolloutState::Succeeded => return Ok(0.into()),
+            RolloutState::Succeeded => return Ok(()),
             RolloutState::Paused => (Exit::Paused, "; resume, promote or abort it"),
             RolloutState::RolledBack | RolloutState::Aborted => (Exit::RolledBack, ""),
             RolloutState::Running | RolloutState::Unspecified => {

@@ -20,7 +20,7 @@ use super::command::Signals;
 use super::output::Format;
 use super::registry_calls::{discover, key, out_of_service};
 use super::traffic::ejected;
-use super::{Connection, Context, Ending, With, edge_state, http_api};
+use super::{Connection, Context, With, edge_state, http_api};
 
 /// Longer than the server waits for a member that is down.
 const LINKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,7 +38,10 @@ by a route of the policy. PROBLEMS has the same problems as 'quorate doctor' and
 instances, or calls that fail. If links copy instances from other regions, the column COPIES counts them; the other columns are \
 of this region alone.";
 
-pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending {
+pub(super) async fn services(
+    context: &Context,
+    arguments: ServicesArguments,
+) -> Result<(), Failure> {
     let connection = &context.connection;
     let namespace = if arguments.all_namespaces {
         "*"
@@ -98,8 +101,7 @@ pub(super) async fn services(context: &Context, arguments: ServicesArguments) ->
     ];
     columns.extend(has_copies.then_some("copies"));
     columns.push("problems");
-    context.printer.rows(&columns, rows.collect())?;
-    Ok(0.into())
+    context.printer.rows(&columns, rows.collect())
 }
 
 /// All pages of the services of a namespace, or of `*`, as one.
@@ -157,7 +159,7 @@ pub struct InstancesArguments {
     select: Vec<String>,
 }
 
-pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
+pub(super) async fn instances(with: With<InstancesArguments>) -> Result<(), Failure> {
     let connection = with.connection.clone();
     let (service, selector) = (
         with.arguments.service.clone(),
@@ -196,8 +198,7 @@ pub(super) async fn instances(with: With<InstancesArguments>) -> Ending {
                     row.push(ejected.contains(&worker::endpoint_id(&instance.id).into_owned()).into());
                 }
             }
-            context.printer.rows(&columns, rows)?;
-            Ok(0.into())
+            context.printer.rows(&columns, rows)
         },
     )
     .await
@@ -284,7 +285,7 @@ fn row(instance: &Instance, format: Format) -> Vec<Value> {
     ]
 }
 
-async fn watch(context: &Context, service: &str) -> Ending {
+async fn watch(context: &Context, service: &str) -> Result<(), Failure> {
     let mut signals = Signals::catch()?;
     let mut events = context
         .client
@@ -293,10 +294,10 @@ async fn watch(context: &Context, service: &str) -> Ending {
     loop {
         let event = tokio::select! {
             event = events.next() => event,
-            _ = signals.next() => return Ok(0.into()),
+            _ = signals.next() => return Ok(()),
         };
         match event {
-            None => return Ok(0.into()),
+            None => return Ok(()),
             Some(event) => show(context, &event)?,
         }
     }

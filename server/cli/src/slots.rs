@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Signing, answer, reach};
 use super::output::Printer;
-use super::{Connection, Ending, member, progress, seconds_or_zero};
+use super::{Connection, member, progress, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -70,7 +70,7 @@ enum SlotsCommand {
     },
 }
 
-pub(super) async fn run(arguments: SlotsArguments) -> Ending {
+pub(super) async fn run(arguments: SlotsArguments) -> Result<(), Failure> {
     let connection = &arguments.connection;
     let (admin, mut slots) = reach(connection).await?;
     if let Some(command) = &arguments.change {
@@ -116,14 +116,13 @@ pub(super) async fn run(arguments: SlotsArguments) -> Ending {
         let rows = table.slots.iter().enumerate();
         let rows = rows
             .map(|(number, slot)| vec![number.into(), names(&slot.holders), names(&slot.joining)]);
-        printer.rows(&["slot", "holders", "joining"], rows.collect())?;
+        printer.rows(&["slot", "holders", "joining"], rows.collect())
     } else {
         printer.rows(
             &COLUMNS,
             members.iter().map(|member| row(member, &table)).collect(),
-        )?;
+        )
     }
-    Ok(0.into())
 }
 
 /// Polls until no slots are left to move.

@@ -12,7 +12,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::auth::Server;
-use super::{Ending, Required, With};
+use super::{Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -53,7 +53,7 @@ pub(super) async fn run(
         arguments,
         connection,
     }: With<Required<SsoCommand>>,
-) -> Ending {
+) -> Result<(), Failure> {
     let server = Server::reach(&connection).await?;
     let admin = &server.admin;
     match arguments.action {
@@ -120,8 +120,7 @@ pub(super) async fn run(
                 ]
             });
             let columns = ["kind", "name", "user", "roles"];
-            server.printer.rows(&columns, rows.collect())?;
-            Ok(0.into())
+            server.printer.rows(&columns, rows.collect())
         }
         SsoCommand::Bind { user, account } => {
             let bind = pb::AuthUserChangePasswordRequest {

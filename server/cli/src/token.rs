@@ -11,14 +11,14 @@ use quorate_proto::v1::{
 };
 use quorate_server_base::address;
 use quorate_server_base::authority::{DAY, JoinToken};
-use quorate_server_base::failure::warn;
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::readable::duration;
 use quorate_server_config::{PeerUrl, Role};
 use serde_json::{Value, json};
 
 use super::cert::{call, reach};
 use super::output::{Format, Printer};
-use super::{Connection, Ending, Required, With, seconds};
+use super::{Connection, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -88,7 +88,7 @@ fn roles() -> PossibleValuesParser {
     PossibleValuesParser::new(members.chain([edge]))
 }
 
-pub(super) async fn run(command: With<Required<TokenCommand>>) -> Ending {
+pub(super) async fn run(command: With<Required<TokenCommand>>) -> Result<(), Failure> {
     let connection = &command.connection;
     let printer = Printer::new(connection.output);
     let (server, _) = reach(connection).await?;
@@ -128,8 +128,7 @@ pub(super) async fn run(command: With<Required<TokenCommand>>) -> Ending {
         ]
     };
     let rows = tokens.into_iter().map(row).collect();
-    printer.rows(&["id", "role", "expires_at_ms", "created_by"], rows)?;
-    Ok(0.into())
+    printer.rows(&["id", "role", "expires_at_ms", "created_by"], rows)
 }
 
 /// Only the token goes to stdout, so that it can be redirected.
@@ -137,7 +136,7 @@ fn print_token(
     created: v1::CreateJoinTokenResponse,
     arguments: &CreateArguments,
     connection: &Connection,
-) -> Ending {
+) -> Result<(), Failure> {
     let given: Vec<_> = arguments.address.iter().map(ToString::to_string).collect();
     let record = created.token.unwrap_or_default();
     let token = JoinToken {
@@ -177,7 +176,7 @@ fn print_token(
             );
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// The addresses of the first source that has usable ones; loopback addresses only if it has no others.

@@ -21,7 +21,7 @@ use serde_json::json;
 use super::auth::Server;
 use super::output::Format;
 use super::registry_calls::key;
-use super::{Ending, Required, With, role};
+use super::{Required, With, role};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -105,7 +105,7 @@ pub struct FirstPassword {
     no_password: bool,
 }
 
-pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
+pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Failure> {
     let server = &Server::reach(&command.connection).await?;
     match command.arguments.action {
         UserCommand::Add { name, password } => {
@@ -150,8 +150,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
                 .call(Admin::user_list, AuthUserListRequest {})
                 .await?;
             let rows = listed.users.into_iter().map(|name| vec![name.into()]);
-            server.printer.rows(&["user"], rows.collect())?;
-            Ok(0.into())
+            server.printer.rows(&["user"], rows.collect())
         }
         UserCommand::Delete { name } => {
             let request = AuthUserDeleteRequest { name: name.clone() };
@@ -201,7 +200,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending {
     }
 }
 
-async fn get(server: &Server, name: String, detail: bool) -> Ending {
+async fn get(server: &Server, name: String, detail: bool) -> Result<(), Failure> {
     let request = AuthUserGetRequest { name: name.clone() };
     let names = server.call(Admin::user_get, request).await?.roles;
     let external = external(server, &name).await?;
@@ -232,7 +231,7 @@ async fn get(server: &Server, name: String, detail: bool) -> Ending {
             role::print_table(server, &roles)?;
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// Empty for a local user, and from etcd.

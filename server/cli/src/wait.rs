@@ -10,7 +10,7 @@ use quorate::{Error, ErrorCode};
 use quorate_server_base::failure::{Exit, Failure};
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, Ending, denial, reach, seconds};
+use super::{Connection, denial, reach, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub struct WaitArguments {
     connection: Connection,
 }
 
-pub(super) async fn run(arguments: WaitArguments) -> Ending {
+pub(super) async fn run(arguments: WaitArguments) -> Result<(), Failure> {
     let has_passed = arguments.once.as_ref().is_some_and(|file| file.exists());
     let dialer = arguments.connection.dialer()?;
     let mut why = String::new();
@@ -94,7 +94,7 @@ pub(super) async fn run(arguments: WaitArguments) -> Ending {
             Failure::new(Exit::Failed, why)
         })?;
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// A server responds to a linearizable request only after it has applied all that was committed before.

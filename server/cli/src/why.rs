@@ -20,7 +20,7 @@ use serde_json::Value;
 use super::output::Printer;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::services::links;
-use super::{Connection, Ending, admin, edge_state};
+use super::{Connection, admin, edge_state};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -61,7 +61,7 @@ const COLUMNS: [&str; 8] = [
     "meaning",
 ];
 
-pub(super) async fn run(arguments: WhyArguments) -> Ending {
+pub(super) async fn run(arguments: WhyArguments) -> Result<(), Failure> {
     let connection = arguments.connection;
     let answer = match explain(&connection, &arguments.service, &arguments.id).await {
         Ok(answer) => answer,
@@ -90,8 +90,7 @@ pub(super) async fn run(arguments: WhyArguments) -> Ending {
     );
     let edges = edges.unwrap_or_default();
     let rows = services.flat_map(|stories| rows(stories, &edges, links.as_ref(), now));
-    Printer::new(connection.output).rows(&COLUMNS, rows.collect())?;
-    Ok(0.into())
+    Printer::new(connection.output).rows(&COLUMNS, rows.collect())
 }
 
 async fn name_cut_off_edges(connection: &Connection, failure: Failure) -> Failure {

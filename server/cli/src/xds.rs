@@ -15,7 +15,7 @@ use super::admin::{query_with, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::connect;
-use super::{Connection, Ending, Required, With};
+use super::{Connection, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub(super) async fn run(
         arguments,
         connection,
     }: With<Required<Action>>,
-) -> Ending {
+) -> Result<(), Failure> {
     let Action::Status { service } = arguments.action;
     let mut parameters = url::form_urlencoded::Serializer::new(String::new());
     if let Some(name) = service {
@@ -98,7 +98,7 @@ pub(super) async fn run(
         problems.push(format!("clients that have rejected an update: {rejecting}; they keep their previous configuration"));
     }
     if problems.is_empty() {
-        return Ok(0.into());
+        return Ok(());
     }
     Err(Failure::new(Exit::Failed, problems.join("; ")))
 }

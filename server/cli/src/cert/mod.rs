@@ -25,7 +25,7 @@ use self::destination::Destination;
 use super::admin::answer;
 use super::output::Printer;
 use super::reach::first;
-use super::{Connection, Ending, Required, With, seconds};
+use super::{Connection, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -121,20 +121,19 @@ fn serial_number(text: &str) -> Result<Serial, String> {
     Ok(Serial(digits.rchunks(2).rev().map(byte).collect()))
 }
 
-pub(super) async fn run(command: With<Required<CertCommand>>) -> Ending {
+pub(super) async fn run(command: With<Required<CertCommand>>) -> Result<(), Failure> {
     let connection = &command.connection;
     match command.arguments.action {
-        CertCommand::Issue(arguments) => issue(connection, arguments).await?,
+        CertCommand::Issue(arguments) => issue(connection, arguments).await,
         CertCommand::List => {
             let (server, _) = reach(connection).await?;
-            print(connection, list(connection, &server).await?)?;
+            print(connection, list(connection, &server).await?)
         }
-        CertCommand::Revoke(arguments) => revoke(connection, arguments).await?,
-        CertCommand::Ca { step } => ca(connection, step).await?,
-        CertCommand::Root(arguments) => offline::root(arguments)?,
-        CertCommand::CreateCa(arguments) => offline::create_ca(&arguments)?,
+        CertCommand::Revoke(arguments) => revoke(connection, arguments).await,
+        CertCommand::Ca { step } => ca(connection, step).await,
+        CertCommand::Root(arguments) => offline::root(arguments),
+        CertCommand::CreateCa(arguments) => offline::create_ca(&arguments),
     }
-    Ok(0.into())
 }
 
 async fn issue(connection: &Connection, arguments: IssueArguments) -> Result<(), Failure> {

@@ -15,7 +15,7 @@ use quorate_store::EtcdError;
 use serde_json::{Value, json};
 
 use super::super::output::{Format, bytes};
-use super::super::{Context, Ending, failure, is};
+use super::super::{Context, failure, is};
 use super::{Stored, Values, revision};
 
 /// Half of a server's default `--max-txn-ops`. A nested transaction may have as many operations as its parent leaves, so
@@ -61,7 +61,7 @@ pub(super) async fn apply(
     current: &Stored,
     wanted: &Values,
     options: &Options,
-) -> Ending {
+) -> Result<(), Failure> {
     if let Some(revision) = options.if_revision {
         let expected = Stored::read(context, &current.prefix, Some(revision)).await?;
         if expected.values != current.values {
@@ -102,7 +102,7 @@ pub(super) async fn apply(
         }
         Format::Json => (context.printer).json(&as_json(&changes, revision, options.dry_run))?,
     }
-    Ok(0.into())
+    Ok(())
 }
 
 fn diff<'a>(old: &'a Values, new: &'a Values) -> Vec<Change<'a>> {

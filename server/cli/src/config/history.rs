@@ -19,7 +19,7 @@ use tokio_stream::wrappers::IntervalStream;
 
 use super::super::output::bytes;
 use super::super::reach::{self};
-use super::super::{Context, Ending, progress};
+use super::super::{Context, progress};
 use super::change::kind;
 use super::{Stored, revision};
 
@@ -80,7 +80,11 @@ impl History {
     }
 }
 
-pub(super) async fn list(context: &Context, prefix: &str, options: &Options) -> Ending {
+pub(super) async fn list(
+    context: &Context,
+    prefix: &str,
+    options: &Options,
+) -> Result<(), Failure> {
     let current = Stored::read(context, prefix, None).await?;
     let history = read(context, &current, options).await?;
     if history.start > options.since.unwrap_or(1) && history.revisions.len() < options.limit {
@@ -104,8 +108,7 @@ pub(super) async fn list(context: &Context, prefix: &str, options: &Options) -> 
             rows.push(row);
         }
     }
-    context.printer.rows(columns, rows)?;
-    Ok(0.into())
+    context.printer.rows(columns, rows)
 }
 
 /// The revision of the latest change, which may be a deletion.

@@ -19,7 +19,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
 use super::input_file::{file_name, read_text};
-use super::{Context, Ending, Required, failure};
+use super::{Context, Required, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -181,7 +181,10 @@ impl Stored {
     }
 }
 
-pub(super) async fn run(context: &Context, arguments: Required<ConfigCommand>) -> Ending {
+pub(super) async fn run(
+    context: &Context,
+    arguments: Required<ConfigCommand>,
+) -> Result<(), Failure> {
     match arguments.action {
         ConfigCommand::Document(command) => {
             Box::pin(super::documents::run(context, *command)).await
@@ -245,7 +248,7 @@ pub(super) async fn run(context: &Context, arguments: Required<ConfigCommand>) -
     }
 }
 
-fn export(context: &Context, stored: &Stored, json_values: bool) -> Ending {
+fn export(context: &Context, stored: &Stored, json_values: bool) -> Result<(), Failure> {
     let text = document::render(&stored.values, json_values)
         .map_err(|why| Failure::new(Exit::Failed, why))?;
     let unnamed = stored.values.keys().filter(|key| !document::is_named(key));
@@ -262,6 +265,5 @@ fn export(context: &Context, stored: &Stored, json_values: bool) -> Ending {
             "{key:?} is a key of a queue or a scheduled job, so this export cannot be imported; check the prefix"
         ));
     }
-    context.printer.raw(text.as_bytes())?;
-    Ok(0.into())
+    context.printer.raw(text.as_bytes())
 }

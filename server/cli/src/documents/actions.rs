@@ -7,15 +7,16 @@ use futures::future::LocalBoxFuture;
 use quorate_documents::json::{Document, full_name};
 use quorate_documents::state::{candidate, number};
 use quorate_proto::v1::{ChangeConfigRequest, ConfigAction, ConfigPlan, ConfigTarget};
+use quorate_server_base::failure::Failure;
 use quorate_types::input;
 use serde_json::json;
 
 use super::caution::{self, Caution};
 use super::status::{self, Waiting};
 use super::{Name, send, version};
+use crate::Context;
 use crate::admin::Signing;
 use crate::consent::Consent;
-use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
 pub struct Action {
@@ -221,7 +222,7 @@ pub(super) fn act(
         caution,
         mut wire,
     }: Request,
-) -> LocalBoxFuture<'_, Ending> {
+) -> LocalBoxFuture<'_, Result<(), Failure>> {
     Box::pin(async move {
         let (key, action) = (name.key(context)?, wire.action());
         wire.document = Some(key.clone());

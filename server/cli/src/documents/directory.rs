@@ -16,7 +16,7 @@ use super::drift::Drift;
 use super::publish::{Options, submit};
 use super::read::{listing, source};
 use super::{files, key};
-use crate::{Context, Ending};
+use crate::Context;
 
 /// The file that records the base versions. It is hidden, so it is not pushed.
 const BASES_FILE: &str = ".quorate-versions.json";
@@ -76,7 +76,7 @@ fn write_bases(directory: &Path, bases: &Bases) -> Result<(), Failure> {
     files::replace(&directory.join(BASES_FILE), text.as_bytes(), false)
 }
 
-pub(super) async fn push(context: &Context, given: Push) -> Ending {
+pub(super) async fn push(context: &Context, given: Push) -> Result<(), Failure> {
     let directory = &given.directory;
     let (found, bases) = (files::below(directory)?, read_bases(directory)?);
     let publications = found.files.into_iter().map(|(name, path)| {
@@ -156,7 +156,7 @@ pub(super) async fn push(context: &Context, given: Push) -> Ending {
             Exit::NotAcquired,
             format!("{failure}: run 'quorate config pull', or push with --overwrite"),
         )),
-        ending => ending.and_then(|code| verdict.map_or(Ok(code), Err)),
+        ending => ending.and(verdict.map_or(Ok(()), Err)),
     }
 }
 
@@ -175,7 +175,7 @@ pub(super) async fn pull(
         directory,
         overwrite,
     }: Pull,
-) -> Ending {
+) -> Result<(), Failure> {
     let namespace = &context.connection.namespace;
     if namespace == "*" {
         return Err(Failure::new(
@@ -242,5 +242,5 @@ pub(super) async fn pull(
     if !bases.is_empty() {
         write_bases(&directory, &bases)?;
     }
-    Ok(0.into())
+    Ok(())
 }

@@ -31,7 +31,7 @@ use serde_json::Value;
 use self::actions::{Action, act};
 pub(crate) use self::read::all_with_drift;
 use super::admin::once_with;
-use super::{Context, Ending, failure};
+use super::{Context, failure};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -170,7 +170,7 @@ fn print_diff(context: &Context, diff: &str) -> Result<(), Failure> {
         .try_for_each(|line| context.printer.raw(escaped(line).as_bytes()))
 }
 
-pub(super) async fn run(context: &Context, command: Command) -> Ending {
+pub(super) async fn run(context: &Context, command: Command) -> Result<(), Failure> {
     let either = |is_set, set, unset| if is_set { set } else { unset };
     match command {
         Command::Publish(given) => Box::pin(publish::publish(context, given)).await,

@@ -20,10 +20,10 @@ use super::actions::{Force, Plan};
 use super::caution::InUse;
 use super::status::Waiting;
 use super::{files, key, line, print_diff, print_warnings, send};
+use crate::Context;
 use crate::admin::Signing;
 use crate::input_file::read_text;
 use crate::output::Format;
-use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
 pub struct Publish {
@@ -78,7 +78,7 @@ fn usage(why: impl std::fmt::Display) -> Failure {
     Failure::new(Exit::Usage, why)
 }
 
-pub(super) async fn publish(context: &Context, given: Publish) -> Ending {
+pub(super) async fn publish(context: &Context, given: Publish) -> Result<(), Failure> {
     let file_name = given
         .file
         .as_deref()
@@ -199,7 +199,7 @@ pub(super) async fn submit(
     options: Options,
     in_use: &InUse,
     stored: impl FnOnce(&[ConfigChange]) -> Result<(), Failure>,
-) -> Ending {
+) -> Result<(), Failure> {
     let Options {
         draft,
         dry_run,
@@ -271,9 +271,9 @@ pub(super) async fn submit(
     };
     let versions = changes.into_iter().filter(is_own);
     let versions = versions.map(|change| (change.document.unwrap_or_default(), change.version));
-    let ending = waiting.wait_for(context, &Vec::from_iter(versions)).await?;
+    waiting.wait_for(context, &Vec::from_iter(versions)).await?;
     match Vec::from_iter(skipped.iter().flat_map(|one| &one.document).map(full_name)).join(", ") {
-        names if names.is_empty() => Ok(ending),
+        names if names.is_empty() => Ok(()),
         names => Err(Failure::new(
             Exit::NotAcquired,
             format!(

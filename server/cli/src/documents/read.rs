@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::{Name, Profiles, files, line, print_diff, version};
 use crate::admin::{print_signed, query};
 use crate::output::Format;
-use crate::{Connection, Context, Ending};
+use crate::{Connection, Context};
 
 #[derive(Args, Debug)]
 pub struct Get {
@@ -88,13 +88,12 @@ pub(super) async fn source(
     query(&context.connection, Admin::get_config, request).await
 }
 
-pub(super) async fn list(context: &Context) -> Ending {
+pub(super) async fn list(context: &Context) -> Result<(), Failure> {
     let documents = listing(context).await?.documents.into_iter();
     if context.printer.format() == Format::Json {
-        context
+        return context
             .printer
-            .json(&documents.map(|one| json!(Document::from(one))).collect())?;
-        return Ok(0.into());
+            .json(&documents.map(|one| json!(Document::from(one))).collect());
     }
     let rows = documents.map(|one| {
         let number =
@@ -129,11 +128,10 @@ pub(super) async fn list(context: &Context) -> Ending {
             "key",
         ],
         rows.collect(),
-    )?;
-    Ok(0.into())
+    )
 }
 
-pub(super) async fn get(context: &Context, given: Get) -> Ending {
+pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
     let (key, is_json) = (
         given.name.key(context)?,
         context.printer.format() == Format::Json,
@@ -152,16 +150,13 @@ pub(super) async fn get(context: &Context, given: Get) -> Ending {
             warn("the server has no leader, so it may lack changes");
         }
         let update = event.update.unwrap_or_default();
-        match is_json {
+        return match is_json {
             true => context.printer.json(&json!({"version": update.version, "content": String::from_utf8_lossy(&update.data)})),
-            false => context.printer.exact(&update.data),
-        }?;
-        return Ok(0.into());
+            false => context.printer.exact(&update.data)};
     }
     let response = source(context, key, given.version.unwrap_or(0)).await?;
     if is_json {
-        context.printer.json(&json!(Source::from(response)))?;
-        return Ok(0.into());
+        return context.printer.json(&json!(Source::from(response)));
     }
     let body = response
         .version
@@ -180,11 +175,10 @@ pub(super) async fn get(context: &Context, given: Get) -> Ending {
             body.content
         }
         .as_bytes(),
-    )?;
-    Ok(0.into())
+    )
 }
 
-pub(super) async fn versions(context: &Context, name: Name) -> Ending {
+pub(super) async fn versions(context: &Context, name: Name) -> Result<(), Failure> {
     let request = ListConfigVersionsRequest {
         document: Some(name.key(context)?),
     };
@@ -194,12 +188,11 @@ pub(super) async fn versions(context: &Context, name: Name) -> Ending {
         listed.versions.into_iter(),
     );
     if context.printer.format() == Format::Json {
-        context.printer.json(
+        return context.printer.json(
             &versions
                 .map(|one| json!(Version::of(&document, &one)))
                 .collect(),
-        )?;
-        return Ok(0.into());
+        );
     }
     let rows = versions.map(|one| {
         let approver = one.approval.map(|approval| {
@@ -223,11 +216,10 @@ pub(super) async fn versions(context: &Context, name: Name) -> Ending {
             one.signature,
         )
     });
-    print_signed(&context.connection, &["version", "state", "notes"], rows)?;
-    Ok(0.into())
+    print_signed(&context.connection, &["version", "state", "notes"], rows)
 }
 
-pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
+pub(super) async fn diff(context: &Context, given: Diff) -> Result<(), Failure> {
     let document = Some(given.name.key(context)?);
     let (diff, json) = if let Some(file) = given.file {
         let publication = ConfigPublication {
@@ -260,6 +252,5 @@ pub(super) async fn diff(context: &Context, given: Diff) -> Ending {
         Format::Json => context.printer.json(&json),
         Format::Table if diff.is_empty() => line(context, "no difference"),
         Format::Table => print_diff(context, &diff),
-    }?;
-    Ok(0.into())
+    }
 }

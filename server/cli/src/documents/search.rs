@@ -10,9 +10,9 @@ use quorate_types::input;
 use serde_json::json;
 
 use super::{key, line};
+use crate::Context;
 use crate::admin::query;
 use crate::output::Format;
-use crate::{Context, Ending};
 
 #[derive(Args, Debug)]
 pub struct Search {
@@ -36,7 +36,7 @@ fn limit(text: &str) -> Result<u32, String> {
     }
 }
 
-pub(super) async fn search(context: &Context, given: Search) -> Ending {
+pub(super) async fn search(context: &Context, given: Search) -> Result<(), Failure> {
     let found = collect(context, given).await?;
     if found.filtered {
         warn("you may not read every document, so only the readable ones were searched");
@@ -70,7 +70,7 @@ pub(super) async fn search(context: &Context, given: Search) -> Ending {
         };
         return Err(Failure::new(Exit::NotFound, message));
     }
-    Ok(0.into())
+    Ok(())
 }
 
 /// Joins pages up to the limit. The server ends a page early to bound its work.

@@ -21,7 +21,7 @@ use super::{Name, line};
 use crate::admin::query;
 use crate::output::Format;
 use crate::rollout::{self, MAX_OUTAGE};
-use crate::{Context, Ending, progress, seconds};
+use crate::{Context, progress, seconds};
 
 /// Each poll has every member list its listeners.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -126,7 +126,7 @@ fn reach(status: &ConfigStatusResponse) -> String {
     }
 }
 
-pub(super) async fn status(context: &Context, given: Status) -> Ending {
+pub(super) async fn status(context: &Context, given: Status) -> Result<(), Failure> {
     let key = given.name.key(context)?;
     let status = get(context, &key, given.limit.max(1)).await?;
     let document = status.document.clone().unwrap_or_default();
@@ -143,8 +143,7 @@ pub(super) async fn status(context: &Context, given: Status) -> Ending {
     let (reach, has_version) = (reach(&status), status.version > 0);
     let json = json!(json::Status::from(status));
     if context.printer.format() == Format::Json {
-        context.printer.json(&json)?;
-        return Ok(0.into());
+        return context.printer.json(&json);
     }
     line(context, &format!("Document: {}", full_name(&key)))?;
     line(context, &format!("State:    {}", summary(&document)))?;
@@ -183,7 +182,7 @@ pub(super) async fn status(context: &Context, given: Status) -> Ending {
         line(context, "")?;
         context.printer.rows(&columns, rows)?;
     }
-    Ok(0.into())
+    Ok(())
 }
 
 fn warn_if_partial(status: &ConfigStatusResponse) {
@@ -210,7 +209,7 @@ impl Waiting {
         &self,
         context: &Context,
         versions: &[(ServiceKey, u64)],
-    ) -> Ending {
+    ) -> Result<(), Failure> {
         if !self.wait {
             let deadline = Instant::now() + VERDICT_WAIT;
             let check = |(key, version): &(_, _)| {
@@ -224,7 +223,7 @@ impl Waiting {
             stream::iter(versions)
                 .for_each_concurrent(CONCURRENT_POLLS, check)
                 .await;
-            return Ok(0.into());
+            return Ok(());
         }
         let shown = RefCell::new(String::new());
         let following = async {
@@ -233,7 +232,7 @@ impl Waiting {
                 let before = before.map_or(0, |(_, count)| *count);
                 follow(context, key, *version, before, &shown).await?;
             }
-            Ok(0.into())
+            Ok(())
         };
         let late = |_| {
             let why = format!(

@@ -22,7 +22,7 @@ use super::reload::{FIRST_ATTEMPTS, Reloader, Verdict};
 use super::{Name, Profiles};
 use crate::admin::answer;
 use crate::reach::first;
-use crate::{Context, Ending, seconds};
+use crate::{Context, seconds};
 
 /// Short enough to leave a silent server soon.
 const POLL_WAIT: Duration = Duration::from_secs(10);
@@ -62,7 +62,7 @@ pub struct Watch {
     command: Vec<OsString>,
 }
 
-pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
+pub(super) async fn watch(context: &Context, given: Watch) -> Result<(), Failure> {
     let failed = |error| Failure::new(Exit::Failed, format!("cannot handle signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
@@ -133,7 +133,7 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
             }
             (Ok(()), Some(report)) if given.once => {
                 let rejection = report.rejection.clone().filter(|_| !watcher.has_gone_back);
-                return rejection.map_or(Ok(0.into()), |why| Err(Failure::new(Exit::Failed, why)));
+                return rejection.map_or(Ok(()), |why| Err(Failure::new(Exit::Failed, why)));
             }
             (Ok(()), _) => watcher.trouble = None,
         }
@@ -144,7 +144,7 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Ending {
         ..watcher.request
     };
     drop(timeout(RETRY_INTERVAL, poll(context, &leaving)).await);
-    Ok(0.into())
+    Ok(())
 }
 
 struct Watcher<'a> {

@@ -25,7 +25,7 @@ pub(super) use self::id::LeaseId;
 use super::command::Signals;
 use super::output::{Format, bytes};
 use super::reach::first_within;
-use super::{Context, Ending, failure, seconds};
+use super::{Context, failure, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -87,7 +87,7 @@ struct Target {
     id: LeaseId,
 }
 
-pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Ending {
+pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Result<(), Failure> {
     let list_all = LeaseCommand::List {
         limit: DEFAULT_LIMIT,
     };
@@ -99,8 +99,7 @@ pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Ending 
         LeaseCommand::KeepAlive { target, once } => {
             keep_alive(context, target.id.resolve(context).await?, once).await
         }
-    }?;
-    Ok(0.into())
+    }
 }
 
 async fn grant(context: &Context, ttl: Duration) -> Result<(), Failure> {

@@ -22,7 +22,7 @@ use url::Url;
 use self::callback::Callback;
 use super::output::Printer;
 use super::reach::no_server;
-use super::{Connection, Ending, With};
+use super::{Connection, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -69,7 +69,7 @@ pub(super) async fn log_in(
         arguments,
         connection,
     }: With<LoginArguments>,
-) -> Ending {
+) -> Result<(), Failure> {
     let callback = Callback::listen(arguments.callback_port).await?;
     let redirect_uri = callback.uri(&arguments.callback_host.to_lowercase());
     let begun: Begun = post(
@@ -109,11 +109,10 @@ pub(super) async fn log_in(
         "Logged in as {user} for {}",
         readable::duration(Duration::from_millis(ttl_ms))
     );
-    Printer::new(connection.output).step(&[&sentence], &json!({"user": user, "ttl_ms": ttl_ms}))?;
-    Ok(0.into())
+    Printer::new(connection.output).step(&[&sentence], &json!({"user": user, "ttl_ms": ttl_ms}))
 }
 
-pub(super) async fn log_out(connection: &Connection) -> Ending {
+pub(super) async fn log_out(connection: &Connection) -> Result<(), Failure> {
     if let Some(token) = saved::token(connection) {
         let ended = post::<Value>(connection, "logout", Some(&token), json!({})).await;
         ended.map_err(|failure| {
@@ -129,8 +128,7 @@ pub(super) async fn log_out(connection: &Connection) -> Ending {
     } else {
         "No login is saved for these endpoints"
     };
-    Printer::new(connection.output).step(&[sentence], &json!({"removed": removed}))?;
-    Ok(0.into())
+    Printer::new(connection.output).step(&[sentence], &json!({"removed": removed}))
 }
 
 /// Sends a request to the first server that is available.

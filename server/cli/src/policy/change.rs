@@ -87,7 +87,11 @@ struct Report {
     waiting: Waiting,
 }
 
-pub(super) async fn apply(connection: &Connection, file: &Path, options: Options) -> Ending {
+pub(super) async fn apply(
+    connection: &Connection,
+    file: &Path,
+    options: Options,
+) -> Result<(), Failure> {
     let request = application(connection, file)?;
     let send = |client: Admin, options| {
         client.apply_policy(v1::ApplyPolicyRequest {
@@ -102,7 +106,7 @@ pub(super) async fn delete(
     connection: &Connection,
     service: v1::ServiceKey,
     options: Options,
-) -> Ending {
+) -> Result<(), Failure> {
     let send = |client: Admin, options| {
         let service = Some(service.clone());
         client.delete_policy(v1::DeletePolicyRequest { service, options })
@@ -116,7 +120,7 @@ pub(super) async fn rollback(
     to_revision: u64,
     fail_if_empty: bool,
     mut options: Options,
-) -> Ending {
+) -> Result<(), Failure> {
     // The server then checks by itself.
     options.consent.yes |= fail_if_empty;
     let send = |client: Admin, options| {
@@ -136,7 +140,7 @@ async fn change<Sent: Future<Output = Result<v1::PolicyChanges, ServiceError>>>(
     subject: &str,
     options: Options,
     send: impl Fn(Admin, Option<v1::PolicyChangeOptions>) -> Sent,
-) -> Ending {
+) -> Result<(), Failure> {
     let (options, report) = options.split();
     let client = reach_channel(connection).await?;
     if !report.is_dry_run && !report.consent.yes {
@@ -284,7 +288,11 @@ async fn outcome(
 }
 
 impl Report {
-    async fn show(self, connection: &Connection, outcome: &v1::PolicyChanges) -> Ending {
+    async fn show(
+        self,
+        connection: &Connection,
+        outcome: &v1::PolicyChanges,
+    ) -> Result<(), Failure> {
         let printer = Printer::new(connection.output);
         if printer.format() == Format::Table {
             for change in &outcome.changes {
@@ -304,7 +312,7 @@ impl Report {
             outcome.warnings.iter().for_each(warn);
         }
         let mut json = json!(policy_json::changes(outcome));
-        let mut ending = Ok(0.into());
+        let mut ending = Ok(());
         if self.waiting.is_wanted() {
             let services = outcome.changes.iter().filter_map(|one| one.service.clone());
             let found = status::wait(connection, services.collect(), &self.waiting).await;

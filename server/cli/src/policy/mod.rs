@@ -115,7 +115,7 @@ pub(super) async fn run(Group { action, connection }: Group<PolicyCommand>) -> E
             effective,
         } => read::get(connection, key(service)?, revision.unwrap_or(0), effective).await,
         PolicyCommand::List => read::list(connection).await,
-        PolicyCommand::Diff(arguments) => change::diff(connection, arguments).await,
+        PolicyCommand::Diff(arguments) => return change::diff(connection, arguments).await,
         PolicyCommand::History { service } => read::history(connection, key(service)?).await,
         PolicyCommand::Rollback {
             service,
@@ -142,10 +142,10 @@ pub(super) async fn run(Group { action, connection }: Group<PolicyCommand>) -> E
         PolicyCommand::Validate { files } => read::validate(connection, &files),
         PolicyCommand::Schema => {
             let schema = quorate_policy::SCHEMA.trim_end();
-            Printer::new(connection.output).raw(schema.as_bytes())?;
-            Ok(0.into())
+            Printer::new(connection.output).raw(schema.as_bytes())
         }
-    }
+    }?;
+    Ok(0.into())
 }
 
 fn revision(text: &str) -> Result<u64, String> {

@@ -16,7 +16,7 @@ use super::{file_name, name, print, print_problems, read_file};
 use crate::admin::{print_signed, query, service_key};
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer};
-use crate::{Connection, Ending, rollout};
+use crate::{Connection, rollout};
 
 #[derive(Args, Debug)]
 pub struct ExplainArguments {
@@ -86,7 +86,7 @@ pub(super) async fn get(
     service: v1::ServiceKey,
     revision: u64,
     effective: bool,
-) -> Ending {
+) -> Result<(), Failure> {
     let (found, name) = (
         fetch(connection, &service, revision).await?,
         name(Some(&service)),
@@ -122,10 +122,10 @@ pub(super) async fn get(
             return Err(Failure::new(Exit::NotFound, why));
         }
     }
-    Ok(0.into())
+    Ok(())
 }
 
-pub(super) async fn list(connection: &Connection) -> Ending {
+pub(super) async fn list(connection: &Connection) -> Result<(), Failure> {
     let mut all: Vec<v1::PolicyRevision> = Vec::new();
     loop {
         let request = v1::ListPoliciesRequest {
@@ -151,11 +151,13 @@ pub(super) async fn list(connection: &Connection) -> Ending {
         ];
         (row, one.signature)
     });
-    print_signed(connection, &["policy", "revision", "rollout"], rows)?;
-    Ok(0.into())
+    print_signed(connection, &["policy", "revision", "rollout"], rows)
 }
 
-pub(super) async fn history(connection: &Connection, service: v1::ServiceKey) -> Ending {
+pub(super) async fn history(
+    connection: &Connection,
+    service: v1::ServiceKey,
+) -> Result<(), Failure> {
     let all = revisions(connection, &service).await?;
     if Printer::new(connection.output).format() == Format::Json {
         return print_json(connection, &all);
@@ -191,21 +193,22 @@ pub(super) async fn history(connection: &Connection, service: v1::ServiceKey) ->
         rows.push((row, signature));
     }
     rows.extend(steps.map(step));
-    print_signed(connection, &["revision", "action"], rows.into_iter())?;
-    Ok(0.into())
+    print_signed(connection, &["revision", "action"], rows.into_iter())
 }
 
-fn print_json(connection: &Connection, all: &[v1::PolicyRevision]) -> Ending {
+fn print_json(connection: &Connection, all: &[v1::PolicyRevision]) -> Result<(), Failure> {
     let all = Vec::from_iter(all.iter().map(policy_json::revision));
-    Printer::new(connection.output).json(&json!(all))?;
-    Ok(0.into())
+    Printer::new(connection.output).json(&json!(all))
 }
 
 fn split_text(split: &v1::RolloutSplit) -> String {
     format!("{} at {}% of {}", split.subset, split.percent, split.route)
 }
 
-pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments) -> Ending {
+pub(super) async fn explain(
+    connection: &Connection,
+    arguments: ExplainArguments,
+) -> Result<(), Failure> {
     let caller = arguments
         .caller
         .map(|name| service_key(connection, &name))
@@ -231,8 +234,7 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
     let way = query(connection, Admin::explain_policy, request).await?;
     let printer = Printer::new(connection.output);
     if printer.format() == Format::Json {
-        printer.json(&json!(policy_json::explanation(way)))?;
-        return Ok(0.into());
+        return printer.json(&json!(policy_json::explanation(way)));
     }
     let is_gap =
         |step: &&v1::PolicyStep| quorate_xds::clients::XDS_STAGES.contains(&step.stage.as_str());
@@ -248,7 +250,7 @@ pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments
         )?;
         gaps.into_iter().try_for_each(print_step)?;
     }
-    Ok(0.into())
+    Ok(())
 }
 
 fn print_destinations(
@@ -274,7 +276,7 @@ fn print_destinations(
     )
 }
 
-pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Ending {
+pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Result<(), Failure> {
     let texts: Vec<String> = paths
         .iter()
         .map(|path| read_file(path))
@@ -310,7 +312,7 @@ pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Ending {
         printer.json(&results.into())?;
     }
     if is_valid {
-        return Ok(0.into());
+        return Ok(());
     }
     Err(Failure::new(Exit::Usage, ""))
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::work;
 use crate::output::{Output, Printer};
-use crate::{Ending, progress};
+use crate::progress;
 
 #[derive(Args, Clone, Copy, Debug)]
 pub(super) struct ClusterFlag {
@@ -143,7 +143,7 @@ impl Location {
     }
 }
 
-pub(super) async fn list(arguments: ListArguments) -> Ending {
+pub(super) async fn list(arguments: ListArguments) -> Result<(), Failure> {
     let location = Location::new(
         &arguments.location,
         arguments.cluster,
@@ -173,7 +173,7 @@ pub(super) async fn list(arguments: ListArguments) -> Ending {
         printer.rows(
             &["cluster", "history", "revision", "at_ms", "backup"],
             rows.collect(),
-        )?;
+        )
     } else {
         let row = |range: &Range| {
             let mut row = owner(range.first()).to_vec();
@@ -199,7 +199,6 @@ pub(super) async fn list(arguments: ListArguments) -> Ending {
             "backups",
             "ends_at_gap",
         ];
-        printer.rows(&columns, ranges.iter().map(row).collect())?;
+        printer.rows(&columns, ranges.iter().map(row).collect())
     }
-    Ok(0.into())
 }

@@ -124,74 +124,51 @@ pub struct StatusArguments {
 
 pub(super) async fn run(arguments: Required<SnapshotCommand>) -> Ending {
     let mut cancellation = Cancellation::new()?;
-    let (format, summary) = match arguments.action {
-        SnapshotCommand::Save(SaveArguments {
-            file,
-            format,
-            encrypt_to,
-            stale,
-            connection,
-        }) => {
-            let saving = save::save(&connection, &file, format, &encrypt_to, stale);
-            (connection.output, cancellation.run(saving).await)
-        }
-        SnapshotCommand::Status(arguments) => {
-            (arguments.output, cancellation.run(status(&arguments)).await)
-        }
-        SnapshotCommand::Rehearse(arguments) => {
-            let ending = rehearse::rehearse(arguments, &mut cancellation).await;
-            return cancellation.ending(ending);
-        }
-        SnapshotCommand::List(arguments) => {
-            let ending = cancellation.run(location::list(arguments)).await;
-            return cancellation.ending(ending);
-        }
-        SnapshotCommand::Restore(arguments) => {
-            match cancellation.run(arguments.reason_to_skip()).await {
-                Ok(None) => {}
-                Ok(Some(why)) => {
-                    warn(format_args!("not restoring: {why}"));
-                    return Ok(0.into());
-                }
-                Err(failure) => return cancellation.ending(Err(failure)),
-            }
-            let printer = Printer::new(arguments.output());
-            let restored = restore::restore(*arguments, &mut cancellation).await;
-            return cancellation.ending(
-                restored.and_then(|(summary, reached)| tell(&printer, &summary, reached, None)),
-            );
-        }
-    };
-    cancellation
-        .ending(summary.and_then(|summary| tell(&Printer::new(format), &summary, None, None)))
+    let outcome = perform(arguments.action, &mut cancellation).await;
+    cancellation.ending(outcome)
 }
 
-async fn status(
-    StatusArguments {
-        file,
-        hash,
-        identity,
-        ..
-    }: &StatusArguments,
-) -> Result<SnapshotSummary, Failure> {
+async fn perform(command: SnapshotCommand, cancellation: &mut Cancellation) -> Result<(), Failure> {
+    match command {
+        SnapshotCommand::Save(arguments) => {
+            let summary = cancellation.run(save::save(&arguments)).await?;
+            tell(arguments.connection.output, &summary, None, None)
+        }
+        SnapshotCommand::Status(arguments) => {
+            let summary = cancellation.run(status(&arguments)).await?;
+            tell(arguments.output, &summary, None, None)
+        }
+        SnapshotCommand::Rehearse(arguments) => rehearse::rehearse(arguments, cancellation).await,
+        SnapshotCommand::List(arguments) => cancellation.run(location::list(arguments)).await,
+        SnapshotCommand::Restore(arguments) => {
+            if let Some(why) = cancellation.run(arguments.reason_to_skip()).await? {
+                warn(format_args!("not restoring: {why}"));
+                return Ok(());
+            }
+            let output = arguments.output;
+            let (summary, reached) = restore::restore(*arguments, cancellation).await?;
+            tell(output, &summary, reached, None)
+        }
+    }
+}
+
+async fn status(arguments: &StatusArguments) -> Result<SnapshotSummary, Failure> {
+    let (file, check) = (&arguments.file, arguments.hash.check());
     if !is_encrypted(file) {
-        return work::verify(file, hash.check()).await;
+        return work::verify(file, check).await;
     }
     let scratch = encryption::scratch(None)?;
-    let plain = encryption::decrypted(file, &identity.read()?, scratch.path()).await;
-    work::verify(
-        &plain.map_err(|error| unusable(&error, INTACT_COPY))?,
-        hash.check(),
-    )
-    .await
+    let plain = encryption::decrypted(file, &arguments.identity.read()?, scratch.path()).await;
+    let plain = plain.map_err(|error| unusable(&error, INTACT_COPY))?;
+    work::verify(&plain, check).await
 }
 
 fn tell(
-    printer: &Printer,
+    output: Output,
     summary: &SnapshotSummary,
     reached: Option<Reached>,
     duration: Option<Duration>,
-) -> Ending {
+) -> Result<(), Failure> {
     let mut cells: Vec<(&str, serde_json::Value)> = vec![
         ("revision", summary.revision.into()),
         ("compacted_revision", summary.compacted_revision.into()),
@@ -209,8 +186,7 @@ fn tell(
     }
     cells.extend(duration.map(|time| ("duration_ms", (time.as_millis() as u64).into())));
     let (columns, row): (Vec<_>, Vec<_>) = cells.into_iter().unzip();
-    printer.rows(&columns, vec![row])?;
-    Ok(0.into())
+    Printer::new(output).rows(&columns, vec![row])
 }
 
 fn failure(error: &SnapshotError) -> Failure {

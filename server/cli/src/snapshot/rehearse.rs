@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
+use quorate_server_base::failure::Failure;
 
 use super::restore::{RestoreArguments, Source, restore};
 use super::work::Cancellation;
 use super::{encryption, tell};
-use crate::Ending;
-use crate::output::{Output, Printer};
+use crate::output::Output;
 
 #[derive(Args, Debug)]
 pub struct RehearseArguments {
@@ -25,19 +25,10 @@ pub struct RehearseArguments {
 pub(super) async fn rehearse(
     arguments: RehearseArguments,
     cancellation: &mut Cancellation,
-) -> Ending {
-    let RehearseArguments {
-        source,
-        scratch_dir,
-        output,
-    } = arguments;
-    let (scratch, began) = (encryption::scratch(scratch_dir.as_deref())?, Instant::now());
-    let arguments = RestoreArguments::single(source, scratch.path().join("data"), output);
+) -> Result<(), Failure> {
+    let scratch = encryption::scratch(arguments.scratch_dir.as_deref())?;
+    let (output, began) = (arguments.output, Instant::now());
+    let arguments = RestoreArguments::single(arguments.source, scratch.path().join("data"), output);
     let (summary, reached) = restore(arguments, cancellation).await?;
-    tell(
-        &Printer::new(output),
-        &summary,
-        reached,
-        Some(began.elapsed()),
-    )
+    tell(output, &summary, reached, Some(began.elapsed()))
 }

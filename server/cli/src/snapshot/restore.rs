@@ -96,7 +96,7 @@ pub struct RestoreArguments {
     #[command(flatten)]
     hash: HashFlag,
     #[command(flatten)]
-    output: Output,
+    pub(super) output: Output,
 }
 
 /// Reads a large count as people write it: `1000000000`, `1_000_000_000` or `1e9`.
@@ -129,10 +129,6 @@ impl RestoreArguments {
             },
             output,
         }
-    }
-
-    pub(super) fn output(&self) -> Output {
-        self.output
     }
 
     pub(super) async fn reason_to_skip(&self) -> Result<Option<String>, Failure> {

@@ -20,28 +20,21 @@ use quorate_store::snapshot::{
 use tonic::Request;
 use tonic::metadata::MetadataValue;
 
+use super::super::progress;
 use super::super::reach::{Unanswered, exact_members, try_each};
-use super::super::{Connection, progress};
-use super::{FileFormat, encryption, failure, io_failure, work};
+use super::{FileFormat, SaveArguments, encryption, failure, io_failure, work};
 
 /// How long the next piece may take, once there was a first one.
 const STALLED: Duration = Duration::from_secs(60);
 
 /// Saves the state of the first server that is current, or with `is_stale` of the first that responds. The file is there
 /// whole, and checked, or not at all.
-pub(super) async fn save(
-    connection: &Connection,
-    file: &Path,
-    format: FileFormat,
-    encrypt_to: &[String],
-    is_stale: bool,
-) -> Result<SnapshotSummary, Failure> {
-    let recipients = Recipients::parse(encrypt_to)
+pub(super) async fn save(arguments: &SaveArguments) -> Result<SnapshotSummary, Failure> {
+    let (connection, file) = (&arguments.connection, &arguments.file);
+    let recipients = Recipients::parse(&arguments.encrypt_to)
         .map_err(|why| Failure::new(Exit::Usage, format!("invalid --encrypt-to: {why}")))?;
-    let pieces = try_each(connection, connection.request_timeout, |server| {
-        begin(server, is_stale)
-    })
-    .await;
+    let begin = |server| begin(server, arguments.stale);
+    let pieces = try_each(connection, connection.request_timeout, begin).await;
     let pieces = pieces.map_err(
         |Unanswered {
              failure,
@@ -70,7 +63,7 @@ pub(super) async fn save(
     let latest = Cell::new(None);
     let receiving = receive(pieces, &mut unfinished, &latest);
     progress::during(|| work::describe("saving", latest.get()), receiving).await?;
-    if format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
+    if arguments.format == FileFormat::Etcd && !is_etcd_snapshot(&unfinished.path) {
         unfinished = unfinished.converted().await?;
     }
     let summary = work::verify(&unfinished.path, HashCheck::Require).await?;

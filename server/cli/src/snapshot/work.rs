@@ -78,13 +78,13 @@ impl Cancellation {
     }
 
     /// After a signal, the exit code is the one that a shell reports for it.
-    pub(super) fn ending(&self, ending: Ending) -> Ending {
-        match (ending, self.caught) {
+    pub(super) fn ending(&self, outcome: Result<(), Failure>) -> Ending {
+        match (outcome, self.caught) {
             (Err(failure), Some(signal)) => {
                 failure.report();
                 Ok((128 + signal.as_raw() as u8).into())
             }
-            (ending, _) => ending,
+            (outcome, _) => outcome.map(|()| 0.into()),
         }
     }
 }

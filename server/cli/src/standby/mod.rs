@@ -21,7 +21,7 @@ use quorate_store::revision_after_recovery;
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
 use super::reach::{connect, first};
-use super::{Connection, Ending, Group};
+use super::{Connection, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -77,7 +77,7 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
     let action = action.unwrap_or(Action::Status);
     require_one_cluster(&connection).await?;
     let (server, before) = reach(&connection, matches!(action, Action::Status)).await?;
@@ -137,8 +137,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending {
             within(&connection, call).await?
         }
     };
-    print(&connection, &status)?;
-    Ok(0.into())
+    print(&connection, &status)
 }
 
 /// With the endpoints of a primary and its standby, the command would act on whichever responds first.
@@ -242,15 +241,14 @@ fn cluster_id(text: &str) -> Result<u64, &'static str> {
         .map_err(|_| "expected a hexadecimal ID from 'quorate standby list'")
 }
 
-fn list(connection: &Connection, status: &StandbyStatusResponse) -> Ending {
+fn list(connection: &Connection, status: &StandbyStatusResponse) -> Result<(), Failure> {
     let rows = status.standbys.iter().map(|one| {
         vec![
             format!("{:x}", one.cluster_id).into(),
             one.addresses.clone().into(),
         ]
     });
-    Printer::new(connection.output).rows(&["cluster", "addresses"], rows.collect())?;
-    Ok(0.into())
+    Printer::new(connection.output).rows(&["cluster", "addresses"], rows.collect())
 }
 
 fn print(connection: &Connection, status: &StandbyStatusResponse) -> Result<(), Failure> {

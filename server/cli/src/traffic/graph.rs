@@ -9,10 +9,10 @@ use quorate_traffic::RemoteCalls;
 use quorate_traffic::view::{Graph, percent};
 
 use super::{Scope, fetch, print_json};
+use crate::Connection;
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer};
 use crate::services::links;
-use crate::{Connection, Ending};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -37,7 +37,7 @@ pub struct GraphArguments {
     connection: Connection,
 }
 
-pub(crate) async fn run(arguments: GraphArguments) -> Ending {
+pub(crate) async fn run(arguments: GraphArguments) -> Result<(), Failure> {
     let connection = &arguments.connection;
     let mut query = arguments.scope.query(connection)?;
     (query.by_caller, query.neighbours) = (true, !query.service.is_empty());
@@ -53,11 +53,10 @@ pub(crate) async fn run(arguments: GraphArguments) -> Ending {
     graph.page.partial.iter().for_each(warn);
     let printer = Printer::new(connection.output);
     match printer.format() {
-        _ if arguments.dot => printer.raw(quorate_traffic::dot::render(&graph).as_bytes())?,
-        Format::Json => print_json(&printer, &graph)?,
-        Format::Table => printer.raw(text(&graph).trim_end().as_bytes())?,
+        _ if arguments.dot => printer.raw(quorate_traffic::dot::render(&graph).as_bytes()),
+        Format::Json => print_json(&printer, &graph),
+        Format::Table => printer.raw(text(&graph).trim_end().as_bytes()),
     }
-    Ok(0.into())
 }
 
 async fn remote_calls(

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Scope, fetch, print_json};
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer, table};
-use crate::{Connection, Ending, failure};
+use crate::{Connection, failure};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,7 @@ pub struct TopArguments {
     connection: Connection,
 }
 
-pub(crate) async fn run(arguments: TopArguments) -> Ending {
+pub(crate) async fn run(arguments: TopArguments) -> Result<(), Failure> {
     let connection = &arguments.connection;
     let mut query = arguments.scope.query(connection)?;
     quorate_traffic::group_by(&mut query, &arguments.by.join(","))
@@ -90,14 +90,17 @@ pub(crate) async fn run(arguments: TopArguments) -> Ending {
     traffic.page.partial.iter().for_each(warn);
     untrusted(&traffic).iter().for_each(warn);
     match printer.format() {
-        Format::Json => print_json(&printer, &traffic)?,
-        Format::Table => printer.raw(tables(&query, &traffic).join("\n\n").as_bytes())?,
+        Format::Json => print_json(&printer, &traffic),
+        Format::Table => printer.raw(tables(&query, &traffic).join("\n\n").as_bytes()),
     }
-    Ok(0.into())
 }
 
 /// Redraws the screen until a signal ends the process. It changes no mode of the terminal, so nothing needs restoring.
-async fn refresh(connection: &Connection, query: &TrafficQuery, mut traffic: Traffic) -> Ending {
+async fn refresh(
+    connection: &Connection,
+    query: &TrafficQuery,
+    mut traffic: Traffic,
+) -> Result<(), Failure> {
     let mut error: Option<Failure> = None;
     loop {
         let window = traffic
