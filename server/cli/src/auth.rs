@@ -103,10 +103,12 @@ async fn whoami(server: &Server) -> Result<(), Failure> {
             "auth_revision": me.auth_revision,
         }))
     } else if me.auth_enabled {
-        server.line(&format!("User: {}", me.user))?;
+        server.printer.line(&format!("User: {}", me.user))?;
         role::print_table(server, &me.roles)
     } else {
-        server.line("Authentication is disabled: every client may do everything")
+        server
+            .printer
+            .line("Authentication is disabled: every client may do everything")
     }
 }
 
@@ -166,11 +168,6 @@ impl Server {
     pub(super) fn done(&self, sentence: &str, document: &Value) -> Result<(), Failure> {
         self.printer.step(&[sentence], document)?;
         Ok(())
-    }
-
-    /// A line of the output for people.
-    pub(super) fn line(&self, text: &str) -> Result<(), Failure> {
-        self.printer.step(&[text], &Value::Null)
     }
 }
 

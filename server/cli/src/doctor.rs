@@ -4,12 +4,12 @@ use std::io::Write as _;
 
 use clap::Args;
 use quorate_server_base::authority;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Exit, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::{
     Finding, Note, Severity, check_documents, check_own_certificate, diagnose, note_outdated_grays,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::output::Format;
 use super::survey::{Direct, survey};
@@ -96,31 +96,25 @@ pub(super) async fn run(context: &Context, arguments: DoctorArguments) -> Ending
             printable(&remark, 1_000)
         );
     }
-    match context.printer.format() {
-        Format::Json => context.printer.json(&json!(findings))?,
+    let printer = &context.printer;
+    match printer.format() {
+        Format::Json => printer.json(&json!(findings))?,
         Format::Table => {
             for finding in &findings {
                 let (severity, code) = (finding.severity.name(), &finding.code);
-                print(context, &format!("{severity} [{code}] {}", finding.problem))?;
-                print(context, &format!("    Fix: {}", finding.advice))?;
+                printer.line(&format!("{severity} [{code}] {}", finding.problem))?;
+                printer.line(&format!("    Fix: {}", finding.advice))?;
             }
             let members = survey.clusters.iter().map(|one| one.members.len()).sum();
             let (members, errors) = (count(members, "member"), count(errors, "error"));
             let warnings = count(warnings, "warning");
-            print(
-                context,
-                &format!("Checked {members}: {errors}, {warnings}."),
-            )?;
+            printer.line(&format!("Checked {members}: {errors}, {warnings}."))?;
         }
     }
     if errors > 0 || (arguments.strict && warnings > 0) {
         return Ok((Exit::Unhealthy as u8).into());
     }
     Ok(0.into())
-}
-
-fn print(context: &Context, line: &str) -> Result<(), Failure> {
-    context.printer.step(&[line], &Value::Null)
 }
 
 fn count(number: usize, noun: &str) -> String {

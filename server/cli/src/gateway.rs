@@ -168,19 +168,13 @@ async fn get(connection: &Connection, name: &str) -> Result<(), Failure> {
     let ServiceKey { namespace, name } = service_key(connection, name)?;
     let request = GetGatewayRequest { namespace, name };
     let gateway = query(connection, Admin::get_gateway, request).await?;
-    let printer = Printer::new(connection.output);
-    match printer.format() {
-        Format::Table => {
-            let text = gateway.text.strip_suffix('\n').unwrap_or(&gateway.text);
-            printer.raw(text.as_bytes())
-        }
-        Format::Json => printer.json(&json!({
-            "namespace": gateway.namespace,
-            "gateway": gateway.name,
-            "revision": gateway.revision,
-            "text": gateway.text,
-        })),
-    }
+    let text = gateway.text.strip_suffix('\n').unwrap_or(&gateway.text);
+    let json = json!({
+        "namespace": gateway.namespace,
+        "gateway": gateway.name,
+        "revision": gateway.revision,
+        "text": gateway.text});
+    Printer::new(connection.output).raw_or_json(text, &json)
 }
 
 async fn delete(connection: &Connection, name: &str, signing: Signing) -> Result<(), Failure> {

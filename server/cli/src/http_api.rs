@@ -50,7 +50,7 @@ pub(super) async fn get<T: DeserializeOwned>(
     Err(failure(&Error::new(code, message(status, &body))))
 }
 
-fn message(status: StatusCode, body: &[u8]) -> String {
+pub(super) fn message(status: StatusCode, body: &[u8]) -> String {
     let error: Value = serde_json::from_slice(body).unwrap_or_default();
     error["message"]
         .as_str()

@@ -8,11 +8,11 @@ use quorate::kv::{KeyValue, PutOptions, RangeOptions};
 use quorate::watch::{EventKind, WatchOptions};
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_types::input;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::command::Signals;
 use super::lease::{self, LeaseId};
-use super::output::{Format, bytes};
+use super::output::{Field, Format, bytes};
 use super::scan::Scan;
 use super::{Context, Ending, failure};
 
@@ -68,40 +68,22 @@ pub(super) async fn get(context: &Context, arguments: GetArguments) -> Result<()
         // The value and nothing else: what a script wants.
         [kv] if is_table && !arguments.prefix => printer.raw(&kv.value)?,
         _ => {
-            let mut columns = COLUMNS.to_vec();
-            let mut rows: Vec<_> = kvs.iter().map(|kv| row(kv).to_vec()).collect();
-            if arguments.keys_only {
-                columns.remove(VALUE_COLUMN);
-                for row in &mut rows {
-                    row.remove(VALUE_COLUMN);
-                }
-            }
-            printer.rows(&columns, rows)?;
+            let mut fields = FIELDS.to_vec();
+            fields.retain(|(name, _)| !arguments.keys_only || *name != "value");
+            printer.list(&fields, &kvs)?;
         }
     }
     Ok(())
 }
 
-const VALUE_COLUMN: usize = 1;
-const COLUMNS: [&str; 6] = [
-    "key",
-    "value",
-    "version",
-    "create_revision",
-    "mod_revision",
-    "lease",
+const FIELDS: [Field<KeyValue>; 6] = [
+    ("key", |kv| bytes(&kv.key)),
+    ("value", |kv| bytes(&kv.value)),
+    ("version", |kv| kv.version.into()),
+    ("create_revision", |kv| kv.create_revision.into()),
+    ("mod_revision", |kv| kv.mod_revision.into()),
+    ("lease", |kv| kv.lease.into()),
 ];
-
-fn row(kv: &KeyValue) -> [Value; 6] {
-    [
-        bytes(&kv.key),
-        bytes(&kv.value),
-        kv.version.into(),
-        kv.create_revision.into(),
-        kv.mod_revision.into(),
-        kv.lease.into(),
-    ]
-}
 
 #[derive(Args, Debug)]
 pub struct PutArguments {

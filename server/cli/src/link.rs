@@ -8,17 +8,17 @@ use quorate_proto::v1;
 use quorate_proto::v1::change_links_request::Change;
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_server_base::links::state::{LinkImport, LinkState, Links};
+use quorate_server_base::links::state::{LinkExport, LinkImport, LinkState, Links};
 use quorate_server_base::links::token;
 use quorate_server_base::printable::printable;
 use quorate_server_base::readable::duration;
 use quorate_server_base::role_json::service_scope;
 use quorate_types::input;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::admin::{once, once_with};
 use super::input_file::read_text;
-use super::output::{Format, Printer};
+use super::output::{Field, Format, Printer};
 use super::{Connection, Signed, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
@@ -196,11 +196,7 @@ pub(super) async fn run(arguments: Signed<Action>) -> Result<(), Failure> {
         Action::Restore(pace) => format!("restoring {region} over {}", duration(pace.over)),
         Action::Region { .. } | Action::List => format!("this cluster is the region {region}"),
     };
-    let printer = Printer::new(connection.output);
-    match printer.format() {
-        Format::Table => printer.raw(text.as_bytes()),
-        Format::Json => printer.json(&document),
-    }
+    Printer::new(connection.output).raw_or_json(text, &document)
 }
 
 fn read_optional(path: Option<&Path>, subject: &str) -> Result<Vec<u8>, Failure> {
@@ -304,33 +300,23 @@ fn print(connection: &Connection, links: &Links) -> Result<(), Failure> {
         (now, target) => format!(", drained by {now}% and moving to {target}%"),
     };
     printer.raw(format!("region {}{drain}", printable(region, usize::MAX)).as_bytes())?;
-    if !links.imports.is_empty() {
-        printer.raw(b"")?;
-        let row = |one: &LinkImport| -> Vec<Value> {
-            let note = one.error.as_deref().or(one.drained.then_some("drained"));
-            let (state, lag, keep) = (json!(one.state), one.lag_ms.into(), one.keep_ms.into());
-            vec![
-                one.region.as_str().into(),
-                state,
-                one.copies.into(),
-                lag,
-                keep,
-                note.into(),
-            ]
-        };
-        let columns = ["import", "state", "copies", "lag_ms", "keep_ms", "note"];
-        printer.rows(&columns, links.imports.iter().map(row).collect())?;
-    }
-    if !links.exports.is_empty() {
-        printer.raw(b"")?;
-        let rows = links.exports.iter().map(|one| {
-            vec![
-                one.region.as_str().into(),
-                one.streams.into(),
-                one.services.join(", ").into(),
-            ]
-        });
-        printer.rows(&["export", "streams", "services"], rows.collect())?;
-    }
-    Ok(())
+    printer.section(&IMPORT_FIELDS, &links.imports)?;
+    printer.section(&EXPORT_FIELDS, &links.exports)
 }
+
+const IMPORT_FIELDS: [Field<LinkImport>; 6] = [
+    ("import", |one| json!(one.region)),
+    ("state", |one| json!(one.state)),
+    ("copies", |one| one.copies.into()),
+    ("lag_ms", |one| one.lag_ms.into()),
+    ("keep_ms", |one| one.keep_ms.into()),
+    ("note", |one| {
+        json!(one.error.as_deref().or(one.drained.then_some("drained")))
+    }),
+];
+
+const EXPORT_FIELDS: [Field<LinkExport>; 3] = [
+    ("export", |one| json!(one.region)),
+    ("streams", |one| one.streams.into()),
+    ("services", |one| one.services.join(", ").into()),
+];

@@ -43,6 +43,9 @@ impl From<Output> for Format {
     }
 }
 
+/// A column's name, and how to get its value from an item.
+pub(crate) type Field<T> = (&'static str, fn(&T) -> Value);
+
 /// Prints rows in the format asked for.
 pub struct Printer {
     format: Format,
@@ -69,6 +72,47 @@ impl Printer {
                 self.json(&Value::Array(objects))
             }
         }
+    }
+
+    /// Like [`Self::rows`], with one row for each item.
+    pub(crate) fn list<'a, T: 'a>(
+        &self,
+        fields: &[Field<T>],
+        items: impl IntoIterator<Item = &'a T>,
+    ) -> Result<(), Failure> {
+        let names = Vec::from_iter(fields.iter().map(|(name, _)| *name));
+        let row = |item| fields.iter().map(|(_, value)| value(item)).collect();
+        self.rows(&names, items.into_iter().map(row).collect())
+    }
+
+    /// A further table, after an empty line. It is left out if it has no items.
+    pub(crate) fn section<T>(&self, fields: &[Field<T>], items: &[T]) -> Result<(), Failure> {
+        if items.is_empty() {
+            return Ok(());
+        }
+        self.raw(b"")?;
+        self.list(fields, items)
+    }
+
+    /// One item: a table with one row, or an object.
+    pub(crate) fn record<T>(&self, fields: &[Field<T>], item: &T) -> Result<(), Failure> {
+        match self.format {
+            Format::Table => self.list(fields, [item]),
+            Format::Json => self.json(&object_of(fields, item)),
+        }
+    }
+
+    /// One result: the bytes as in [`Self::raw`], or the JSON value.
+    pub fn raw_or_json(&self, bytes: impl AsRef<[u8]>, value: &Value) -> Result<(), Failure> {
+        match self.format {
+            Format::Table => self.raw(bytes.as_ref()),
+            Format::Json => self.json(value),
+        }
+    }
+
+    /// A line of text, for the table format.
+    pub(crate) fn line(&self, text: &str) -> Result<(), Failure> {
+        self.step(&[text], &Value::Null)
     }
 
     /// One step of something that goes on: a line of tab-separated fields, or an object on a line.
@@ -173,6 +217,19 @@ pub fn protect_stdout() -> Result<(), Failure> {
 pub(super) fn object(columns: &[&str], row: Vec<Value>) -> Value {
     let keys = columns.iter().map(|column| (*column).to_owned());
     Value::Object(keys.zip(row).collect::<Map<_, _>>())
+}
+
+/// An item as a JSON object with these fields.
+pub(super) fn object_of<T>(fields: &[Field<T>], item: &T) -> Value {
+    fields
+        .iter()
+        .map(|(name, value)| (*name, value(item)))
+        .collect()
+}
+
+/// Items as a JSON array of such objects.
+pub(super) fn objects<T>(fields: &[Field<T>], items: &[T]) -> Value {
+    items.iter().map(|item| object_of(fields, item)).collect()
 }
 
 /// Bytes as JSON has them: text if it is UTF-8, else `{"hex": …}`.

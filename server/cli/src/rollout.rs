@@ -14,7 +14,6 @@ use quorate_rollout::{
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::readable;
-use serde_json::Value;
 
 use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
@@ -174,10 +173,8 @@ async fn list(connection: &Connection) -> Result<(), Failure> {
     let request = ListRolloutsRequest { namespace };
     let listed = query(connection, Admin::list_rollouts, request).await?;
     warn_if_filtered(listed.filtered);
-    let (printer, rollouts) = (
-        Printer::new(connection.output),
-        listed.rollouts.iter().map(to_json),
-    );
+    let printer = Printer::new(connection.output);
+    let rollouts = listed.rollouts.iter().map(to_json);
     if printer.format() == Format::Json {
         printer.json(&rollouts.collect())
     } else {
@@ -289,25 +286,22 @@ fn print(printer: &Printer, rollout: &Rollout) -> Result<(), Failure> {
     if printer.format() == Format::Json {
         return printer.json(&json);
     }
-    let line = |text: &str| printer.step(&[text], &Value::Null);
-    let (plan, service) = (
-        rollout.plan.clone().unwrap_or_default(),
-        rollout.service.clone().unwrap_or_default(),
-    );
-    line(&format!(
+    let plan = rollout.plan.clone().unwrap_or_default();
+    let service = rollout.service.clone().unwrap_or_default();
+    printer.line(&format!(
         "Rollout {} of {}/{}",
         rollout.number, service.namespace, service.name
     ))?;
-    line(&format!("State:    {}", summary(rollout)))?;
+    printer.line(&format!("State:    {}", summary(rollout)))?;
     let steps = Vec::from_iter(plan.steps.iter().map(|step| format!("{step}%"))).join(", ");
     let (step, route, subset) = (rollout.step + 1, plan.route, plan.subset);
-    line(&format!(
+    printer.line(&format!(
         "Step:     {step} of {} ({steps} of route {route} to subset {subset})",
         plan.steps.len()
     ))?;
     for warning in &rollout.warnings {
         let action = action_name(warning.action()).replace('_', " --");
-        line(&format!("Warning:  {action}: {}", warning.text))?;
+        printer.line(&format!("Warning:  {action}: {}", warning.text))?;
     }
     print_evidence_and_events(printer, rollout)
 }
@@ -317,22 +311,21 @@ pub(super) fn print_evidence_and_events(
     printer: &Printer,
     rollout: &Rollout,
 ) -> Result<(), Failure> {
-    let line = |text: &str| printer.step(&[text], &Value::Null);
     let (json, plan) = (to_json(rollout), rollout.plan.clone().unwrap_or_default());
     if let Some(evidence) = &rollout.evidence {
         let (failures, slow) = (evidence.failure_score, evidence.slow_score);
-        line(&format!(
+        printer.line(&format!(
             "Scores:   failures {failures:.2}, slow calls {slow:.2} ({ROLLBACK_SCORE:.2} rolls back)"
         ))?;
         for (bound, counts) in plan.bounds.iter().zip(&evidence.bounds) {
             let (name, max) = (bound_name(bound), percentage(bound.max_rate));
-            line(&format!(
+            printer.line(&format!(
                 "Bound:    {name} must not exceed {max}; the canary has {} of {}",
                 counts.failures, counts.calls
             ))?;
         }
         if evidence.outage_calls > 0 {
-            line(&format!(
+            printer.line(&format!(
                 "Left out: {} calls of the time in which both sides were failing",
                 evidence.outage_calls
             ))?;
@@ -340,9 +333,9 @@ pub(super) fn print_evidence_and_events(
         for check in &evidence.checks {
             let [name, state] = [check.name.clone(), check_state_name(check.state())]
                 .map(|text| text.replace('_', " "));
-            line(&format!("Check:    {name}: {state}: {}", check.detail))?;
+            printer.line(&format!("Check:    {name}: {state}: {}", check.detail))?;
         }
-        line("")?;
+        printer.line("")?;
         let sides = [
             ("canary", evidence.canary, evidence.canary_success),
             ("stable", evidence.stable, evidence.stable_success),
@@ -360,7 +353,7 @@ pub(super) fn print_evidence_and_events(
         let columns = ["side", "calls", "failures", "slow", "unsuccessful"];
         printer.rows(&columns, rows.into())?;
     }
-    line("")?;
+    printer.line("")?;
     let columns = ["at_ms", "state", "percent", "reason"];
     let events = json["events"].as_array().into_iter().flatten();
     let rows = events.map(|event| columns.map(|name| event[name].clone()).into());

@@ -4,7 +4,7 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use quorate_auth::{AuthError, External, GROUP_PREFIX, ROOT};
 use quorate_proto::etcdserverpb as pb;
-use quorate_proto::v1::ExternalUsersRequest;
+use quorate_proto::v1::{ExternalUser, ExternalUsersRequest};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::ServiceError;
@@ -12,6 +12,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::auth::Server;
+use super::output::Field;
 use super::{Required, With};
 
 pub(super) const EXAMPLES: &str = "\
@@ -107,20 +108,19 @@ pub(super) async fn run(
             let listing = admin.external_users(ExternalUsersRequest::default());
             let mut users = server.within_timeout(listing).await?.users;
             users.sort_by(|one, other| one.service_account.cmp(&other.service_account));
-            let rows = users.iter().map(|user| {
-                let (kind, name) = match &user.service_account {
-                    Some(account) => ("service_account", Some(account.as_str())),
-                    None => ("group", user.name.strip_prefix(GROUP_PREFIX)),
-                };
-                vec![
-                    json!(kind),
-                    json!(name),
-                    json!(user.name),
-                    json!(user.roles),
-                ]
-            });
-            let columns = ["kind", "name", "user", "roles"];
-            server.printer.rows(&columns, rows.collect())
+            const FIELDS: [Field<ExternalUser>; 4] = [
+                ("kind", |user| match user.service_account {
+                    Some(_) => "service_account".into(),
+                    None => "group".into(),
+                }),
+                ("name", |user| {
+                    let group = user.name.strip_prefix(GROUP_PREFIX);
+                    user.service_account.as_deref().or(group).into()
+                }),
+                ("user", |user| json!(user.name)),
+                ("roles", |user| json!(user.roles)),
+            ];
+            server.printer.list(&FIELDS, &users)
         }
         SsoCommand::Bind { user, account } => {
             let bind = pb::AuthUserChangePasswordRequest {

@@ -14,10 +14,10 @@ use quorate_server_base::authority::{DAY, JoinToken};
 use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::readable::duration;
 use quorate_server_config::{PeerUrl, Role};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::cert::{call, reach};
-use super::output::{Format, Printer};
+use super::output::{Field, Printer};
 use super::{Connection, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
@@ -90,7 +90,6 @@ fn roles() -> PossibleValuesParser {
 
 pub(super) async fn run(command: With<Required<TokenCommand>>) -> Result<(), Failure> {
     let connection = &command.connection;
-    let printer = Printer::new(connection.output);
     let (server, _) = reach(connection).await?;
     let tokens = match command.arguments.action {
         TokenCommand::Create(create) => {
@@ -118,18 +117,17 @@ pub(super) async fn run(command: With<Required<TokenCommand>>) -> Result<(), Fai
             vec![call(connection, revoking).await?]
         }
     };
-    let row = |token: v1::JoinToken| -> Vec<Value> {
-        let by = token.signature.unwrap_or_default().user;
-        vec![
-            token.id.into(),
-            token.role.into(),
-            (token.expires * 1_000).into(),
-            by.into(),
-        ]
-    };
-    let rows = tokens.into_iter().map(row).collect();
-    printer.rows(&["id", "role", "expires_at_ms", "created_by"], rows)
+    Printer::new(connection.output).list(&FIELDS, &tokens)
 }
+
+const FIELDS: [Field<v1::JoinToken>; 4] = [
+    ("id", |token| json!(token.id)),
+    ("role", |token| json!(token.role)),
+    ("expires_at_ms", |token| (token.expires * 1_000).into()),
+    ("created_by", |token| {
+        token.signature.clone().unwrap_or_default().user.into()
+    }),
+];
 
 /// Only the token goes to stdout, so that it can be redirected.
 fn print_token(
@@ -148,17 +146,13 @@ fn print_token(
         addresses: addresses([&given, &created.client_urls, &connection.endpoints]),
     };
     crate::output::protect_stdout()?;
-    let printer = Printer::new(connection.output);
-    match printer.format() {
-        Format::Table => printer.raw(token.encode().as_bytes())?,
-        Format::Json => printer.json(&json!({
-            "token": token.encode(),
-            "id": token.id,
-            "role": token.role,
-            "addresses": token.addresses,
-            "expires_at_ms": record.expires * 1_000,
-        }))?,
-    }
+    let json = json!({
+        "token": token.encode(),
+        "id": token.id,
+        "role": token.role,
+        "addresses": token.addresses,
+        "expires_at_ms": record.expires * 1_000});
+    Printer::new(connection.output).raw_or_json(token.encode(), &json)?;
     if std::io::stderr().is_terminal() {
         warn(format_args!(
             "token {} is valid for {}; put it in a file, and run 'quorate {} --join-token-file FILE'",

@@ -226,7 +226,9 @@ async fn get(server: &Server, name: String, detail: bool) -> Result<(), Failure>
     if server.printer.format() == Format::Json {
         server.printer.json(&document)?;
     } else {
-        lines.iter().try_for_each(|line| server.line(line))?;
+        lines
+            .iter()
+            .try_for_each(|line| server.printer.line(line))?;
         if detail {
             role::print_table(server, &roles)?;
         }

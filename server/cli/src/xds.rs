@@ -9,11 +9,11 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::authority;
 use quorate_xds::clients::{XdsClient, XdsClients};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::admin::{query_with, service_key};
 use super::auth::warn_if_filtered;
-use super::output::{Format, Printer};
+use super::output::{Field, Format, Printer};
 use super::reach::connect;
 use super::{Connection, Required, With};
 
@@ -134,12 +134,7 @@ async fn get(channel: Admin, path: &str) -> Result<XdsClients, String> {
     let (status, body) = response.map_err(|error| error.to_string())?;
     match status {
         StatusCode::OK => serde_json::from_slice(&body).map_err(|error| error.to_string()),
-        status => {
-            let error: Value = serde_json::from_slice(&body).unwrap_or_default();
-            Err(error["message"]
-                .as_str()
-                .map_or_else(|| status.to_string(), str::to_owned))
-        }
+        status => Err(super::http_api::message(status, &body)),
     }
 }
 
@@ -152,45 +147,28 @@ fn print(printer: &Printer, clients: &[(String, XdsClient)]) -> Result<(), Failu
         });
         return printer.json(&clients.collect());
     }
-    let rows = clients.iter().map(|(member, one)| {
-        let rejected = one
-            .rejected
-            .iter()
-            .map(|it| format!("{} {}: {}", it.r#type, it.name, it.error));
-        let denied = one
-            .denied
-            .iter()
-            .map(|name| format!("may not discover {name}"));
-        let waiting = one
-            .waiting
-            .iter()
-            .map(|name| format!("no complete view of {name}"));
-        let missing = one
-            .missing_gateway
-            .iter()
-            .map(|name| format!("no such gateway: {name}"));
-        let detail = rejected
-            .chain(denied)
-            .chain(missing)
-            .chain(waiting)
-            .chain(one.omitted.clone())
-            .next();
-        let texts = [&one.node, &one.kind, member].map(|text| json!(text));
-        [
-            &texts[..],
-            &[
-                json!(one.address),
-                json!(one.services),
-                json!(one.state),
-                json!(detail),
-            ],
-        ]
-        .concat()
-    });
-    printer.rows(
-        &[
-            "node", "kind", "member", "address", "services", "state", "detail",
-        ],
-        rows.collect(),
-    )
+    printer.list(&FIELDS, clients)
+}
+
+/// The columns of a client, which comes with the name of its member.
+const FIELDS: [Field<(String, XdsClient)>; 7] = [
+    ("node", |(_, client)| json!(client.node)),
+    ("kind", |(_, client)| json!(client.kind)),
+    ("member", |(member, _)| json!(member)),
+    ("address", |(_, client)| json!(client.address)),
+    ("services", |(_, client)| json!(client.services)),
+    ("state", |(_, client)| json!(client.state)),
+    ("detail", |(_, client)| detail(client).into()),
+];
+
+/// The gravest of a client's problems.
+fn detail(client: &XdsClient) -> Option<String> {
+    if let Some(it) = client.rejected.first() {
+        return Some(format!("{} {}: {}", it.r#type, it.name, it.error));
+    }
+    let about = |problem: &str, name: Option<&String>| Some(format!("{problem} {}", name?));
+    about("may not discover", client.denied.first())
+        .or_else(|| about("no such gateway:", client.missing_gateway.as_ref()))
+        .or_else(|| about("no complete view of", client.waiting.first()))
+        .or_else(|| client.omitted.first().cloned())
 }

@@ -19,11 +19,10 @@ use quorate_server_base::authority::{certificate, hex};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::service_error::ServiceError;
 use quorate_types::{Error, ServiceKey};
-use serde_json::Value;
 
 use self::destination::Destination;
 use super::admin::answer;
-use super::output::Printer;
+use super::output::{Field, Printer};
 use super::reach::first;
 use super::{Connection, Required, With, seconds};
 
@@ -250,17 +249,16 @@ fn subject(
 }
 
 fn print(connection: &Connection, certificates: Vec<IssuedCertificate>) -> Result<(), Failure> {
-    let row = |one: IssuedCertificate| -> Vec<Value> {
-        vec![
-            hex(&one.serial).into(),
-            one.user.into(),
-            one.uri.into(),
-            one.expires.saturating_mul(1_000).into(),
-            one.revoked.into(),
-        ]
-    };
-    let columns = ["serial", "user", "spiffe_id", "expires_at_ms", "revoked"];
-    Printer::new(connection.output).rows(&columns, certificates.into_iter().map(row).collect())
+    const FIELDS: [Field<IssuedCertificate>; 5] = [
+        ("serial", |one| hex(&one.serial).into()),
+        ("user", |one| one.user.as_str().into()),
+        ("spiffe_id", |one| one.uri.clone().into()),
+        ("expires_at_ms", |one| {
+            one.expires.saturating_mul(1_000).into()
+        }),
+        ("revoked", |one| one.revoked.into()),
+    ];
+    Printer::new(connection.output).list(&FIELDS, &certificates)
 }
 
 /// A server that responds, and the CAs that it trusts.

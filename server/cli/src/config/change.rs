@@ -14,7 +14,7 @@ use quorate_server_base::service_error::Kind;
 use quorate_store::EtcdError;
 use serde_json::{Value, json};
 
-use super::super::output::{Format, bytes};
+use super::super::output::bytes;
 use super::super::{Context, failure, is};
 use super::{Stored, Values, revision};
 
@@ -95,14 +95,9 @@ pub(super) async fn apply(
             Err(error) => return Err(rejected(&error, changes.len())),
         }
     }
-    match context.printer.format() {
-        Format::Table => {
-            let text = as_text(&changes, revision, options.dry_run);
-            context.printer.raw(text.as_bytes())?;
-        }
-        Format::Json => (context.printer).json(&as_json(&changes, revision, options.dry_run))?,
-    }
-    Ok(())
+    let text = as_text(&changes, revision, options.dry_run);
+    let json = as_json(&changes, revision, options.dry_run);
+    context.printer.raw_or_json(text, &json)
 }
 
 fn diff<'a>(old: &'a Values, new: &'a Values) -> Vec<Change<'a>> {

@@ -8,9 +8,9 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 
 use super::directory::{Bases, content};
-use super::files;
 use super::publish::Options;
 use super::read::listing;
+use super::{files, signer};
 use crate::Context;
 
 #[derive(Args, Debug)]
@@ -25,12 +25,13 @@ pub(super) struct Drift {
 
 /// Such as ` by ann: a sale`.
 fn author(signature: Option<&Signature>) -> String {
-    let Signature { user, by, why, .. } = signature.cloned().unwrap_or_default();
-    let name = if user.is_empty() { by } else { user };
-    let parts = [(" by ", name), (": ", why)].map(|(lead, text)| match text.is_empty() {
-        true => text,
-        false => format!("{lead}{}", printable(&text, 200)),
-    });
+    let signature = signature.cloned().unwrap_or_default();
+    let why = signature.why.clone();
+    let parts =
+        [(" by ", signer(signature)), (": ", why)].map(|(lead, text)| match text.is_empty() {
+            true => text,
+            false => format!("{lead}{}", printable(&text, 200)),
+        });
     parts.concat()
 }
 

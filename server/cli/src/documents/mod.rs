@@ -21,12 +21,11 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quorate::ErrorCode;
-use quorate_proto::v1::{ConfigAction, ServiceKey};
+use quorate_proto::v1::{ConfigAction, ServiceKey, Signature};
 use quorate_server_admin::{Admin, Call};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_types::input;
-use serde_json::Value;
 
 use self::actions::{Action, act};
 pub(crate) use self::read::all_with_drift;
@@ -156,9 +155,9 @@ fn print_warnings(key: &ServiceKey, warnings: &[String]) {
     }
 }
 
-/// A line for people.
-fn line(context: &Context, text: &str) -> Result<(), Failure> {
-    context.printer.step(&[text], &Value::Null)
+/// The user who has signed, or else the name that was given.
+fn signer(Signature { user, by, .. }: Signature) -> String {
+    if user.is_empty() { by } else { user }
 }
 
 /// With control characters escaped, other than tabs.

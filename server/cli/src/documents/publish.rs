@@ -19,7 +19,7 @@ use serde_json::json;
 use super::actions::{Force, Plan};
 use super::caution::InUse;
 use super::status::Waiting;
-use super::{files, key, line, print_diff, print_warnings, send};
+use super::{files, key, print_diff, print_warnings, send};
 use crate::Context;
 use crate::admin::Signing;
 use crate::input_file::read_text;
@@ -237,7 +237,7 @@ pub(super) async fn submit(
         if dry_run && change.is_new {
             print_diff(context, &change.diff)?;
         }
-        line(context, &outcome(change, dry_run))?;
+        context.printer.line(&outcome(change, dry_run))?;
     }
     let verb = if dry_run {
         "dry run: would be deleted"

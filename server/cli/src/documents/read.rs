@@ -15,9 +15,9 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::{Value, json};
 
-use super::{Name, Profiles, files, line, print_diff, version};
+use super::{Name, Profiles, files, print_diff, signer, version};
 use crate::admin::{print_signed, query};
-use crate::output::Format;
+use crate::output::{Field, Format};
 use crate::{Connection, Context};
 
 #[derive(Args, Debug)]
@@ -64,6 +64,30 @@ pub(super) async fn listing(context: &Context) -> Result<ListConfigsResponse, Fa
     Ok(listed)
 }
 
+const DOCUMENT_FIELDS: [Field<ConfigDocument>; 7] = [
+    ("document", |one| {
+        full_name(&one.key.clone().unwrap_or_default()).into()
+    }),
+    ("format", |one| {
+        let version = one.current.as_ref().or(one.draft.as_ref());
+        version.map(|version| format_name(version.format())).into()
+    }),
+    ("current", |one| match one.deleted {
+        Some(_) => "deleted".into(),
+        None => number(one.current.as_ref()),
+    }),
+    ("releasing", |one| number(candidate(one))),
+    ("draft", |one| number(one.draft.as_ref())),
+    ("approval", |one| {
+        one.requires_approval.then_some("required").into()
+    }),
+    ("key", |one| secrets_key(one).into()),
+];
+
+fn number(version: Option<&ConfigVersion>) -> Value {
+    version.map(|version| version.number).into()
+}
+
 /// Lists the readable documents of all namespaces, each compared with the newest rules.
 pub(crate) async fn all_with_drift(
     connection: &Connection,
@@ -89,53 +113,17 @@ pub(super) async fn source(
 }
 
 pub(super) async fn list(context: &Context) -> Result<(), Failure> {
-    let documents = listing(context).await?.documents.into_iter();
+    let documents = listing(context).await?.documents;
     if context.printer.format() == Format::Json {
-        return context
-            .printer
-            .json(&documents.map(|one| json!(Document::from(one))).collect());
+        let documents = documents.into_iter().map(|one| json!(Document::from(one)));
+        return context.printer.json(&documents.collect());
     }
-    let rows = documents.map(|one| {
-        let number =
-            |version: Option<&ConfigVersion>| Value::from(version.map(|version| version.number));
-        let format = one
-            .current
-            .as_ref()
-            .or(one.draft.as_ref())
-            .map(|version| format_name(version.format()));
-        vec![
-            full_name(&one.key.clone().unwrap_or_default()).into(),
-            format.into(),
-            if one.deleted.is_some() {
-                "deleted".into()
-            } else {
-                number(one.current.as_ref())
-            },
-            number(candidate(&one)),
-            number(one.draft.as_ref()),
-            one.requires_approval.then_some("required").into(),
-            secrets_key(&one).into(),
-        ]
-    });
-    context.printer.rows(
-        &[
-            "document",
-            "format",
-            "current",
-            "releasing",
-            "draft",
-            "approval",
-            "key",
-        ],
-        rows.collect(),
-    )
+    context.printer.list(&DOCUMENT_FIELDS, &documents)
 }
 
 pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
-    let (key, is_json) = (
-        given.name.key(context)?,
-        context.printer.format() == Format::Json,
-    );
+    let key = given.name.key(context)?;
+    let is_json = context.printer.format() == Format::Json;
     if !given.effective && !given.profiles.profiles.is_empty() {
         return Err(Failure::new(Exit::Usage, "--profiles needs --effective"));
     }
@@ -162,20 +150,18 @@ pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
         .version
         .and_then(|version| version.body)
         .unwrap_or_default();
-    if given.schema && body.schema.is_empty() {
+    let text = if given.schema {
+        body.schema
+    } else {
+        body.content
+    };
+    if given.schema && text.is_empty() {
         return Err(Failure::new(
             Exit::NotFound,
             "the version has no schema; give one with 'quorate config publish --schema'",
         ));
     }
-    context.printer.exact(
-        if given.schema {
-            body.schema
-        } else {
-            body.content
-        }
-        .as_bytes(),
-    )
+    context.printer.exact(text.as_bytes())
 }
 
 pub(super) async fn versions(context: &Context, name: Name) -> Result<(), Failure> {
@@ -183,38 +169,21 @@ pub(super) async fn versions(context: &Context, name: Name) -> Result<(), Failur
         document: Some(name.key(context)?),
     };
     let listed = query(&context.connection, Admin::list_config_versions, request).await?;
-    let (document, versions) = (
-        listed.document.unwrap_or_default(),
-        listed.versions.into_iter(),
-    );
+    let document = listed.document.unwrap_or_default();
+    let versions = listed.versions.into_iter();
     if context.printer.format() == Format::Json {
-        return context.printer.json(
-            &versions
-                .map(|one| json!(Version::of(&document, &one)))
-                .collect(),
-        );
+        let versions = versions.map(|one| json!(Version::of(&document, &one)));
+        return context.printer.json(&versions.collect());
     }
     let rows = versions.map(|one| {
-        let approver = one.approval.map(|approval| {
-            if approval.user.is_empty() {
-                approval.by
-            } else {
-                approval.user
-            }
-        });
+        let approver = one.approval.map(signer);
         let notes = [
             (one.restores > 0).then(|| format!("copy of {}", one.restores)),
             approver.map(|name| format!("approved by {name}")),
         ];
         let notes = Value::from_iter(notes.into_iter().flatten());
-        (
-            vec![
-                one.number.into(),
-                state_name(state_of(&document, one.number)).into(),
-                notes,
-            ],
-            one.signature,
-        )
+        let state = state_name(state_of(&document, one.number));
+        (vec![one.number.into(), state.into(), notes], one.signature)
     });
     print_signed(&context.connection, &["version", "state", "notes"], rows)
 }
@@ -250,7 +219,7 @@ pub(super) async fn diff(context: &Context, given: Diff) -> Result<(), Failure> 
     };
     match context.printer.format() {
         Format::Json => context.printer.json(&json),
-        Format::Table if diff.is_empty() => line(context, "no difference"),
+        Format::Table if diff.is_empty() => context.printer.line("no difference"),
         Format::Table => print_diff(context, &diff),
     }
 }

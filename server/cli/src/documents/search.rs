@@ -9,7 +9,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 use serde_json::json;
 
-use super::{key, line};
+use super::key;
 use crate::Context;
 use crate::admin::query;
 use crate::output::Format;
@@ -101,18 +101,19 @@ async fn collect(context: &Context, given: Search) -> Result<SearchConfigsRespon
 }
 
 fn print(context: &Context, found: &ConfigMatch) -> Result<(), Failure> {
+    let printer = &context.printer;
     let name = full_name(&found.document.clone().unwrap_or_default());
     for version in &found.versions {
         let (number, state) = (version.version, state_name(version.state()));
-        line(context, &format!("{name}, version {number} ({state})"))?;
+        printer.line(&format!("{name}, version {number} ({state})"))?;
         for matching in &version.lines {
             let text = matching.text.trim_start();
-            line(context, &format!("{:>6}: {text}", matching.number))?;
+            printer.line(&format!("{:>6}: {text}", matching.number))?;
         }
         let (shown, total) = (version.lines.len(), version.total_lines);
         if total as usize > shown {
             let note = format!("        (the first {shown} of {total} matching lines)");
-            line(context, &note)?;
+            printer.line(&note)?;
         }
     }
     Ok(())

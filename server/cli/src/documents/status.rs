@@ -17,7 +17,7 @@ use quorate_types::input;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{Name, line};
+use super::Name;
 use crate::admin::query;
 use crate::output::Format;
 use crate::rollout::{self, MAX_OUTAGE};
@@ -142,28 +142,19 @@ pub(super) async fn status(context: &Context, given: Status) -> Result<(), Failu
     warn_if_partial(&status);
     let (reach, has_version) = (reach(&status), status.version > 0);
     let json = json!(json::Status::from(status));
-    if context.printer.format() == Format::Json {
-        return context.printer.json(&json);
+    let printer = &context.printer;
+    if printer.format() == Format::Json {
+        return printer.json(&json);
     }
-    line(context, &format!("Document: {}", full_name(&key)))?;
-    line(context, &format!("State:    {}", summary(&document)))?;
+    printer.line(&format!("Document: {}", full_name(&key)))?;
+    printer.line(&format!("State:    {}", summary(&document)))?;
     if has_version {
-        line(context, &format!("Reach:    {reach}"))?;
+        printer.line(&format!("Reach:    {reach}"))?;
     }
     if let Some(rollout) = rollout {
-        let steps = rollout
-            .plan
-            .iter()
-            .flat_map(|plan| &plan.steps)
-            .map(|step| format!("{step}%"));
-        line(
-            context,
-            &format!(
-                "Step:     {} of {}",
-                rollout.step + 1,
-                Vec::from_iter(steps).join(", ")
-            ),
-        )?;
+        let steps = rollout.plan.iter().flat_map(|plan| &plan.steps);
+        let steps = Vec::from_iter(steps.map(|step| format!("{step}%"))).join(", ");
+        printer.line(&format!("Step:     {} of {steps}", rollout.step + 1))?;
         rollout::print_evidence_and_events(&context.printer, rollout)?;
     }
     let columns = [
@@ -179,7 +170,7 @@ pub(super) async fn status(context: &Context, given: Status) -> Result<(), Failu
     let listeners = json["listeners"].as_array().into_iter().flatten();
     let rows = Vec::from_iter(listeners.map(|one| columns.map(|name| one[name].clone()).into()));
     if !rows.is_empty() {
-        line(context, "")?;
+        printer.line("")?;
         context.printer.rows(&columns, rows)?;
     }
     Ok(())

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::command::Signals;
 use super::kv::standard_input;
-use super::output::{Format, bytes};
+use super::output::bytes;
 use super::{Context, Ending, Required, progress, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
@@ -222,13 +222,8 @@ async fn checkpoint(context: &Context, Named { group, partition }: &Named) -> Re
         let message = format!("partition {partition:?} of {name:?} has no checkpoint (not_found)");
         return Err(Failure::new(Exit::NotFound, message));
     };
-    match context.printer.format() {
-        Format::Table => context.printer.raw(&value),
-        Format::Json => {
-            let json = json!({ "name": name, "partition": partition, "checkpoint": bytes(&value) });
-            context.printer.json(&json)
-        }
-    }
+    let json = json!({ "name": name, "partition": partition, "checkpoint": bytes(&value) });
+    context.printer.raw_or_json(&value, &json)
 }
 
 async fn save(context: &Context, value: String) -> Result<(), Failure> {

@@ -2,10 +2,10 @@
 
 use quorate::partitions::{PartitionState, PartitionStatus, WorkerStatus};
 use quorate_server_base::failure::Failure;
-use serde_json::Value;
+use serde_json::json;
 
 use super::{Context, Group};
-use crate::output::{Format, object};
+use crate::output::{Field, Format, object, objects};
 
 /// The number of partitions in the table without `--all`. A group that has no workers has thousands of unowned ones.
 const MAX_LISTED: usize = 20;
@@ -18,40 +18,23 @@ const GROUP_COLUMNS: [&str; 6] = [
     "paused",
     "slow_handovers",
 ];
-const WORKER_COLUMNS: [&str; 7] = [
-    "worker", "state", "host", "pid", "weight", "assigned", "owned",
+const WORKER_FIELDS: [Field<WorkerStatus>; 7] = [
+    ("worker", |worker| json!(worker.id)),
+    ("state", |worker| worker.state.name().into()),
+    ("host", |worker| json!(worker.host)),
+    ("pid", |worker| worker.pid.into()),
+    ("weight", |worker| worker.weight.into()),
+    ("assigned", |worker| worker.assigned.into()),
+    ("owned", |worker| worker.owned.into()),
 ];
-const PARTITION_COLUMNS: [&str; 6] = [
-    "partition",
-    "state",
-    "owner",
-    "token",
-    "assigned_to",
-    "error",
+const PARTITION_FIELDS: [Field<PartitionStatus>; 6] = [
+    ("partition", |partition| json!(partition.name)),
+    ("state", |partition| partition.state.name().into()),
+    ("owner", |partition| json!(partition.owner)),
+    ("token", |partition| partition.token.into()),
+    ("assigned_to", |partition| json!(partition.assigned)),
+    ("error", |partition| json!(partition.error)),
 ];
-
-fn worker_row(worker: &WorkerStatus) -> Vec<Value> {
-    vec![
-        worker.id.clone().into(),
-        worker.state.name().into(),
-        worker.host.clone().into(),
-        worker.pid.into(),
-        worker.weight.into(),
-        worker.assigned.into(),
-        worker.owned.into(),
-    ]
-}
-
-fn partition_row(partition: &PartitionStatus) -> Vec<Value> {
-    vec![
-        partition.name.clone().into(),
-        partition.state.name().into(),
-        partition.owner.clone().into(),
-        partition.token.into(),
-        partition.assigned.clone().into(),
-        partition.error.clone().into(),
-    ]
-}
 
 pub(super) async fn run(context: &Context, group: &Group, all: bool) -> Result<(), Failure> {
     let printer = &context.printer;
@@ -66,12 +49,10 @@ pub(super) async fn run(context: &Context, group: &Group, all: bool) -> Result<(
         paused.count().into(),
         status.slow_handovers().into(),
     ];
-    let workers = status.workers.iter().map(worker_row);
     if printer.format() == Format::Json {
         let mut json = object(&GROUP_COLUMNS, summary);
-        json["workers"] = workers.map(|row| object(&WORKER_COLUMNS, row)).collect();
-        let rows = partitions().map(partition_row);
-        json["partitions"] = rows.map(|row| object(&PARTITION_COLUMNS, row)).collect();
+        json["workers"] = objects(&WORKER_FIELDS, &status.workers);
+        json["partitions"] = objects(&PARTITION_FIELDS, &status.partitions);
         return printer.json(&json);
     }
 
@@ -79,17 +60,10 @@ pub(super) async fn run(context: &Context, group: &Group, all: bool) -> Result<(
         all || partition.state != PartitionState::Owned || partition.error.is_some()
     });
     let limit = if all { usize::MAX } else { MAX_LISTED };
-    let rows: Vec<_> = listed.by_ref().take(limit).map(partition_row).collect();
+    let rows: Vec<_> = listed.by_ref().take(limit).cloned().collect();
     printer.rows(&GROUP_COLUMNS, vec![summary])?;
-    for (columns, rows) in [
-        (&WORKER_COLUMNS[..], workers.collect()),
-        (&PARTITION_COLUMNS[..], rows),
-    ] {
-        if !rows.is_empty() {
-            printer.raw(b"")?;
-            printer.rows(columns, rows)?;
-        }
-    }
+    printer.section(&WORKER_FIELDS, &status.workers)?;
+    printer.section(&PARTITION_FIELDS, &rows)?;
     match listed.count() {
         0 => Ok(()),
         more => printer.raw(format!("and {more} more; --all lists them").as_bytes()),

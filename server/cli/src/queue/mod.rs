@@ -13,7 +13,7 @@ use quorate_types::input;
 use serde_json::{Value, json};
 
 use super::command::Signals;
-use super::output::{Format, bytes, object};
+use super::output::{Field, bytes, object_of};
 use super::{Context, Ending, Required, held, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
@@ -172,46 +172,35 @@ impl Consumer {
 }
 
 pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) -> Ending {
+    let printer = &context.printer;
     let report = |name: Name, result: &str| {
         let json = json!({ "name": name.queue, "result": result });
-        context.printer.step(&[result], &json)
+        printer.step(&[result], &json)
     };
     match arguments.action {
         QueueCommand::Put(arguments) => put::run(context, arguments).await?,
         QueueCommand::Take(consumer) => take(context, &consumer).await?,
         QueueCommand::Run(arguments) => return Box::pin(worker::run(context, arguments)).await,
         QueueCommand::Status(name) => {
-            let status = status_row(context.call(name.open(context).status()).await?);
-            match context.printer.format() {
-                Format::Table => context.printer.rows(&STATUS_COLUMNS, vec![status])?,
-                Format::Json => context.printer.json(&object(&STATUS_COLUMNS, status))?,
-            }
+            let status = context.call(name.open(context).status()).await?;
+            printer.record(&STATUS_FIELDS, &status)?;
         }
         QueueCommand::List { prefix } => {
             let queues = context.client.queue_statuses(prefix.unwrap_or_default());
-            let rows = context.call(queues).await?.into_iter().map(status_row);
-            context.printer.rows(&STATUS_COLUMNS, rows.collect())?;
+            printer.list(&STATUS_FIELDS, &context.call(queues).await?)?;
         }
         QueueCommand::Items { name, state, limit } => {
             let items = context.call(name.open(context).items(state, limit)).await?;
-            context
-                .printer
-                .rows(&LIST_COLUMNS, items.iter().map(list_row).collect())?;
+            printer.list(&LIST_FIELDS, &items)?;
         }
         QueueCommand::Retry(Chosen { name, id }) => {
-            found(
-                context.call(name.open(context).retry(&id)).await?,
-                &name,
-                &id,
-            )?;
+            let is_found = context.call(name.open(context).retry(&id)).await?;
+            found(is_found, &name, &id)?;
             report(name, "retried")?;
         }
         QueueCommand::Remove(Chosen { name, id }) => {
-            found(
-                context.call(name.open(context).remove(&id)).await?,
-                &name,
-                &id,
-            )?;
+            let is_found = context.call(name.open(context).remove(&id)).await?;
+            found(is_found, &name, &id)?;
             report(name, "removed")?;
         }
         QueueCommand::Pause(name) => {
@@ -228,12 +217,7 @@ pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) ->
         }
         QueueCommand::DeadLetters { name, limit } => {
             let items = context.call(name.open(context).dead_letters(limit)).await?;
-            let columns = [&ITEM_COLUMNS[..], &["last_error"]].concat();
-            let with_error =
-                |item: &Item| [row(item), vec![item.last_error.clone().into()]].concat();
-            context
-                .printer
-                .rows(&columns, items.iter().map(with_error).collect())?;
+            printer.list(&DEAD_LETTER_FIELDS, &items)?;
         }
         QueueCommand::Requeue(name) => {
             let queue = name.open(context);
@@ -276,16 +260,13 @@ fn report_count(context: &Context, count: u64, verb: &str) -> Result<(), Failure
     context.printer.step(&[&text], &json!({ verb: count }))
 }
 
-const ITEM_COLUMNS: [&str; 4] = ["name", "priority", "deliveries", "value"];
-
-fn row(item: &Item) -> Vec<Value> {
-    vec![
-        item.name.clone().into(),
-        item.priority.into(),
-        item.deliveries.into(),
-        bytes(&item.value),
-    ]
-}
+const DEAD_LETTER_FIELDS: [Field<Item>; 5] = [
+    ("name", |item| json!(item.name)),
+    ("priority", |item| item.priority.into()),
+    ("deliveries", |item| item.deliveries.into()),
+    ("value", |item| bytes(&item.value)),
+    ("last_error", |item| json!(item.last_error)),
+];
 
 /// The item is printed before its ack, so it returns to the queue if it cannot be printed.
 async fn take(context: &Context, consumer: &Consumer) -> Result<(), Failure> {
@@ -293,10 +274,9 @@ async fn take(context: &Context, consumer: &Consumer) -> Result<(), Failure> {
     let (what, claim) = ("an item", queue.claim(consumer.timeout));
     let claim = held::acquire(what, &mut Signals::catch()?, claim).await?;
     let (guard, item) = claim.into_parts();
-    match context.printer.format() {
-        Format::Table => context.printer.raw(&item.value)?,
-        Format::Json => context.printer.json(&object(&ITEM_COLUMNS, row(&item)))?,
-    }
+    let [fields @ .., _last_error] = DEAD_LETTER_FIELDS;
+    let json = object_of(&fields, &item);
+    context.printer.raw_or_json(&item.value, &json)?;
     context.call(guard.finish(None)).await
 }
 
@@ -312,68 +292,45 @@ fn found(is_found: bool, name: &Name, id: &str) -> Result<(), Failure> {
         .ok_or_else(|| Failure::new(Exit::NotFound, message()))
 }
 
-const LIST_COLUMNS: [&str; 9] = [
-    "id",
-    "name",
-    "priority",
-    "deliveries",
-    "age_s",
-    "due_in_s",
-    "holder",
-    "value",
-    "last_error",
+const LIST_FIELDS: [Field<Item>; 9] = [
+    ("id", |item| json!(item.id)),
+    ("name", |item| json!(item.name)),
+    ("priority", |item| item.priority.into()),
+    ("deliveries", |item| item.deliveries.into()),
+    ("age_s", |item| item.age.map(|age| age.as_secs()).into()),
+    ("due_in_s", |item| {
+        item.due_in.map(|left| left.as_secs()).into()
+    }),
+    ("holder", |item| json!(item.holder)),
+    ("value", |item| bytes(&item.value)),
+    ("last_error", |item| json!(item.last_error)),
 ];
 
-fn list_row(item: &Item) -> Vec<Value> {
-    vec![
-        item.id.clone().into(),
-        item.name.clone().into(),
-        item.priority.into(),
-        item.deliveries.into(),
-        item.age.map(|age| age.as_secs()).into(),
-        item.due_in.map(|left| left.as_secs()).into(),
-        item.holder.clone().into(),
-        bytes(&item.value),
-        item.last_error.clone().into(),
-    ]
-}
-
-const STATUS_COLUMNS: [&str; 10] = [
-    "name",
-    "ready",
-    "claimed",
-    "dead",
-    "waiting",
-    "open",
-    "paused",
-    "max_deliveries",
-    "opens",
-    "delayed",
+const STATUS_FIELDS: [Field<QueueStatus>; 10] = [
+    ("name", |queue| json!(queue.name)),
+    ("ready", |queue| queue.ready.into()),
+    ("claimed", |queue| queue.claimed.into()),
+    ("dead", |queue| queue.dead.into()),
+    ("waiting", |queue| queue.waiting.into()),
+    ("open", |queue| queue.open.into()),
+    ("paused", |queue| queue.paused.into()),
+    ("max_deliveries", |queue| {
+        queue.settings.max_deliveries.into()
+    }),
+    ("opens", opening_conditions),
+    ("delayed", |queue| queue.delayed.into()),
 ];
 
-fn status_row(status: QueueStatus) -> Vec<Value> {
-    let settings = status.settings;
+/// The stated conditions under which a queue opens; null if it has none.
+fn opening_conditions(QueueStatus { settings, .. }: &QueueStatus) -> Value {
+    let on_release = settings.opens_on_release.then_some(true.into());
     let conditions = [
         ("at_size", settings.opens_at_size.map(Value::from)),
-        ("on_item", settings.opens_on_item.map(Value::from)),
-        (
-            "on_release",
-            settings.opens_on_release.then_some(true.into()),
-        ),
+        ("on_item", settings.opens_on_item.clone().map(Value::from)),
+        ("on_release", on_release),
     ];
     let stated =
         (conditions.into_iter()).filter_map(|(name, value)| Some((name.to_owned(), value?)));
-    let opens = Some(serde_json::Map::from_iter(stated)).filter(|opens| !opens.is_empty());
-    vec![
-        status.name.into(),
-        status.ready.into(),
-        status.claimed.into(),
-        status.dead.into(),
-        status.waiting.into(),
-        status.open.into(),
-        status.paused.into(),
-        settings.max_deliveries.into(),
-        opens.into(),
-        status.delayed.into(),
-    ]
+    let opens = serde_json::Map::from_iter(stated);
+    Some(opens).filter(|opens| !opens.is_empty()).into()
 }

@@ -13,9 +13,8 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_timetable::millis;
 use quorate_timetable::records::{Outcome, RunState};
 use quorate_types::input;
-use serde_json::Value;
 
-use super::output::{Format, object};
+use super::output::{Field, Format, object, objects};
 use super::{Context, Ending, Required, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
@@ -73,31 +72,14 @@ pub(super) async fn run(context: &Context, arguments: Required<ScheduleCommand>)
 
 /// Named as the fields of `GET /v1/jobs`, like [`RUN_COLUMNS`].
 const JOB_COLUMNS: [&str; 5] = ["name", "schedule", "zone", "replicas", "next_at_ms"];
-const RUN_COLUMNS: [&str; 6] = [
-    "scheduled_at_ms",
-    "outcome",
-    "host",
-    "started_at_ms",
-    "duration_ms",
-    "error",
+const RUN_FIELDS: [Field<JobRun>; 6] = [
+    ("scheduled_at_ms", |run| run.scheduled_ms.into()),
+    ("outcome", |run| run.state.name().into()),
+    ("host", |run| run.record.host.clone().into()),
+    ("started_at_ms", |run| run.record.started.into()),
+    ("duration_ms", |run| run.record.duration_ms.into()),
+    ("error", |run| run.record.error.clone().into()),
 ];
-
-fn run_row(
-    JobRun {
-        scheduled_ms,
-        state,
-        record,
-    }: JobRun,
-) -> Vec<Value> {
-    vec![
-        scheduled_ms.into(),
-        state.name().into(),
-        record.host.into(),
-        record.started.into(),
-        record.duration_ms.into(),
-        record.error.into(),
-    ]
-}
 
 async fn status(context: &Context, name: &str, runs: u32) -> Result<(), Failure> {
     let (client, printer, now) = (&context.client, &context.printer, SystemTime::now());
@@ -120,18 +102,13 @@ async fn status(context: &Context, name: &str, runs: u32) -> Result<(), Failure>
         status.replicas.into(),
         next.into(),
     ];
-    let rows = status.runs.into_iter().map(run_row);
     if printer.format() == Format::Json {
         let mut job = object(&JOB_COLUMNS, job);
-        job["runs"] = rows.map(|row| object(&RUN_COLUMNS, row)).collect();
+        job["runs"] = objects(&RUN_FIELDS, &status.runs);
         return printer.json(&job);
     }
     printer.rows(&JOB_COLUMNS, vec![job])?;
-    if rows.len() > 0 {
-        printer.raw(b"")?;
-        printer.rows(&RUN_COLUMNS, rows.collect())?;
-    }
-    Ok(())
+    printer.section(&RUN_FIELDS, &status.runs)
 }
 
 async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Result<(), Failure> {
@@ -144,12 +121,8 @@ async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Resul
     }
     let firing = Box::pin(client.fire_schedule(name, Some(SystemTime::now()), timeout));
     let run = progress::during(|| "waiting for the run".to_owned(), context.call(firing)).await?;
-    let state = run.state;
-    match printer.format() {
-        Format::Table => printer.rows(&RUN_COLUMNS, vec![run_row(run)])?,
-        Format::Json => printer.json(&object(&RUN_COLUMNS, run_row(run)))?,
-    }
-    let cause = match state {
+    printer.record(&RUN_FIELDS, &run)?;
+    let cause = match run.state {
         RunState::Done(Outcome::Succeeded) => return Ok(()),
         RunState::Done(Outcome::Interrupted) => "was interrupted",
         _ => "failed",

@@ -9,7 +9,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use serde_json::Value;
 
 use super::work;
-use crate::output::{Output, Printer};
+use crate::output::{Field, Output, Printer};
 use crate::progress;
 
 #[derive(Args, Clone, Copy, Debug)]
@@ -144,61 +144,39 @@ impl Location {
 }
 
 pub(super) async fn list(arguments: ListArguments) -> Result<(), Failure> {
-    let location = Location::new(
-        &arguments.location,
-        arguments.cluster,
-        Identities::default(),
-    )?;
+    let identities = Identities::default();
+    let location = Location::new(&arguments.location, arguments.cluster, identities)?;
     let (ranges, printer) = (location.ranges(true).await?, Printer::new(arguments.output));
-    let owner = |name: &Name| {
-        [
-            format!("{:x}", name.cluster_id),
-            format!("{:016x}", name.history),
-        ]
-        .map(Value::from)
-    };
     if arguments.backups {
-        let row = |name: &Name| {
-            [
-                &owner(name)[..],
-                &[
-                    name.revision.into(),
-                    name.unix_ms.into(),
-                    name.to_string().into(),
-                ],
-            ]
-            .concat()
-        };
-        let rows = ranges.iter().flat_map(|range| &range.backups).map(row);
-        printer.rows(
-            &["cluster", "history", "revision", "at_ms", "backup"],
-            rows.collect(),
-        )
-    } else {
-        let row = |range: &Range| {
-            let mut row = owner(range.first()).to_vec();
-            row.extend([range.first().revision, range.last_revision()].map(Value::from));
-            row.extend(
-                [
-                    range.first().unix_ms,
-                    range.until_ms(),
-                    range.backups.len() as u64,
-                ]
-                .map(Value::from),
-            );
-            row.push(range.ends_at_gap.into());
-            row
-        };
-        let columns = [
-            "cluster",
-            "history",
-            "first_revision",
-            "last_revision",
-            "first_at_ms",
-            "last_at_ms",
-            "backups",
-            "ends_at_gap",
-        ];
-        printer.rows(&columns, ranges.iter().map(row).collect())
+        let backups = ranges.iter().flat_map(|range| &range.backups);
+        return printer.list(&BACKUP_FIELDS, backups);
     }
+    printer.list(&RANGE_FIELDS, &ranges)
+}
+
+const BACKUP_FIELDS: [Field<Name>; 5] = [
+    ("cluster", cluster),
+    ("history", history),
+    ("revision", |name| name.revision.into()),
+    ("at_ms", |name| name.unix_ms.into()),
+    ("backup", |name| name.to_string().into()),
+];
+
+const RANGE_FIELDS: [Field<Range>; 8] = [
+    ("cluster", |range| cluster(range.first())),
+    ("history", |range| history(range.first())),
+    ("first_revision", |range| range.first().revision.into()),
+    ("last_revision", |range| range.last_revision().into()),
+    ("first_at_ms", |range| range.first().unix_ms.into()),
+    ("last_at_ms", |range| range.until_ms().into()),
+    ("backups", |range| range.backups.len().into()),
+    ("ends_at_gap", |range| range.ends_at_gap.into()),
+];
+
+fn cluster(name: &Name) -> Value {
+    format!("{:x}", name.cluster_id).into()
+}
+
+fn history(name: &Name) -> Value {
+    format!("{:016x}", name.history).into()
 }
