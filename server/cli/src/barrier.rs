@@ -10,7 +10,7 @@ use quorate_server_base::failure::Exit;
 use quorate_types::input;
 use serde_json::json;
 
-use super::command::Signals;
+use super::command::{Lease, Signals};
 use super::{Context, Ending, Required, held, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
@@ -122,62 +122,33 @@ pub(super) async fn run(context: &Context, arguments: Required<BarrierCommand>) 
     Ok(ExitCode::SUCCESS)
 }
 
-async fn hold(
-    context: &Context,
-    Wrapped {
-        name,
-        ttl,
-        background,
-        command,
-    }: Wrapped,
-) -> Ending {
+async fn hold(context: &Context, wrapped: Wrapped) -> Ending {
+    let Wrapped { name, ttl, .. } = &wrapped;
     let mut signals = Signals::catch()?;
     let (what, barrier) = (format!("barrier {name:?}"), context.client.barrier(name));
-    let guard = held::acquire(&what, &mut signals, barrier.hold(ttl)).await?;
-    let variables = environment(&guard);
-    let ending = held::run_guarded(
-        &what,
-        &mut signals,
-        &command,
-        &variables,
-        &guard,
-        (ttl, background),
-    )
-    .await;
+    let guard = held::acquire(&what, &mut signals, barrier.hold(*ttl)).await?;
+    let ending = wrapped.run(&what, &mut signals, &guard).await;
     held::release(&what, guard).await;
     ending
 }
 
 async fn enter(
     context: &Context,
-    Wrapped {
-        name,
-        ttl,
-        background,
-        command,
-    }: Wrapped,
+    wrapped: Wrapped,
     count: u32,
     timeout: Option<Duration>,
 ) -> Ending {
+    let Wrapped { name, ttl, .. } = &wrapped;
     // A second listener also sees the signals that are passed on to the command.
     let (mut interruptions, mut signals) = (Signals::catch()?, Signals::catch()?);
     let what = format!("double barrier {name:?}");
-    let mut barrier = context.client.double_barrier(name, count).ttl(ttl);
+    let mut barrier = context.client.double_barrier(name, count).ttl(*ttl);
     if let Some(timeout) = timeout {
         barrier = barrier.timeout(timeout);
     }
     let guard = held::acquire(&what, &mut signals, barrier.enter()).await?;
     let guard = guard.into_guard();
-    let variables = environment(&guard);
-    let ending = held::run_guarded(
-        &what,
-        &mut signals,
-        &command,
-        &variables,
-        &guard,
-        (ttl, background),
-    )
-    .await;
+    let ending = wrapped.run(&what, &mut signals, &guard).await;
     let was_interrupted = interruptions.next().now_or_never().is_some();
     if !was_interrupted && matches!(ending, Ok(code) if code == ExitCode::SUCCESS) {
         held::finish(&what, &mut signals, guard, timeout).await?;
@@ -187,9 +158,14 @@ async fn enter(
     ending
 }
 
-fn environment(guard: &LockGuard) -> [(&'static str, String); 2] {
-    [
-        ("QUORATE_BARRIER_NAME", guard.name().to_owned()),
-        ("QUORATE_BARRIER_TOKEN", guard.token().to_string()),
-    ]
+impl Wrapped {
+    /// Runs the command under the barrier's guard.
+    async fn run(&self, what: &str, signals: &mut Signals, guard: &LockGuard) -> Ending {
+        let variables = [
+            ("QUORATE_BARRIER_NAME", guard.name().to_owned()),
+            ("QUORATE_BARRIER_TOKEN", guard.token().to_string()),
+        ];
+        let lease = Lease::of(guard, self.ttl, self.background);
+        held::run(what, signals, &self.command, &variables, lease).await
+    }
 }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use quorate::lock::LockGuard;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use rustix::process::{Signal, getpgrp};
 use rustix::termios::tcgetpgrp;
@@ -40,11 +41,20 @@ pub(super) struct Lease<'a> {
     pub(super) ttl: Duration,
     pub(super) background: Background,
     /// The time until it can expire on the server.
-    pub(super) remaining: &'a dyn Fn() -> Duration,
+    pub(super) remaining: Box<dyn Fn() -> Duration + 'a>,
     pub(super) lost: BoxFuture<'static, ()>,
 }
 
-impl Lease<'_> {
+impl<'a> Lease<'a> {
+    /// The lease of a guard that was acquired with this `ttl`.
+    pub(super) fn of(guard: &'a LockGuard, ttl: Duration, background: Background) -> Self {
+        Self {
+            ttl,
+            background,
+            remaining: Box::new(|| guard.remaining()),
+            lost: Box::pin(guard.lost()),
+        }
+    }
     /// How long before the expiry the job gets SIGTERM. Until then a renewal can still save it.
     fn notice(&self) -> Duration {
         // The server's shortest lease.
@@ -62,22 +72,12 @@ impl Lease<'_> {
     }
 }
 
-/// Runs a command with these variables in its environment, and returns when its job has ended.
+/// Runs a command with these variables in its environment, and returns when its job has ended. It reads `input`, if
+/// that is given, instead of this process's stdin.
 ///
 /// `withdraw` is awaited before the job gets a signal from us, or else when the command has exited. If that exits without
 /// any signal being involved, a lease stays held for its background processes, unless they are detached.
 pub(super) async fn run(
-    line: &[String],
-    environment: &[(&str, String)],
-    signals: &mut Signals,
-    lease: Option<Lease<'_>>,
-    withdraw: impl Future<Output = ()>,
-) -> Result<Ended, Failure> {
-    run_with_input(line, environment, None, signals, lease, withdraw).await
-}
-
-/// The same, with `input` instead of this process's stdin.
-pub(super) async fn run_with_input(
     line: &[String],
     environment: &[(&str, String)],
     input: Option<Bytes>,
@@ -140,7 +140,7 @@ pub(super) async fn run_until(
     lease: Lease<'_>,
     handover: impl Future<Output = ()>,
 ) -> Result<Ended, Failure> {
-    let job = Job::prepare_in_background_with(line, environment, input);
+    let job = Job::prepare_in_background(line, environment, input);
     let mut running = Running::start(line, job, Some(lease)).await?;
     let mut handover = pin!(handover.map(|()| Signal::TERM).fuse());
     let mut is_terminated = false;
@@ -274,7 +274,7 @@ mod tests {
             let lease = Lease {
                 ttl: Duration::from_millis(ttl),
                 background: Background::default(),
-                remaining: &|| Duration::from_millis(left),
+                remaining: Box::new(|| Duration::from_millis(left)),
                 lost: Box::pin(pending()),
             };
             let Order::Deadline {

@@ -91,16 +91,10 @@ async fn leader(context: &Context, arguments: &ElectArguments) -> Ending {
 async fn observe(context: &Context, arguments: &ElectArguments) -> Ending {
     let mut signals = Signals::catch()?;
     let mut leaders = context.client.election(&arguments.name).observe();
-    loop {
-        tokio::select! {
-            leader = leaders.next() => match leader {
-                Some(Ok(leader)) => show(context, &leader)?,
-                Some(Err(error)) => return Err(failure(&error)),
-                None => return Ok(0.into()),
-            },
-            _ = signals.next() => return Ok(0.into()),
-        }
+    while let Some(Some(leader)) = signals.interrupt(leaders.next()).await {
+        show(context, &leader.map_err(|error| failure(&error))?)?;
     }
+    Ok(0.into())
 }
 
 fn show(context: &Context, leader: &Leader) -> Result<(), Failure> {
@@ -138,7 +132,7 @@ async fn campaign(context: &Context, arguments: ElectArguments) -> Ending {
     let lease = Lease {
         ttl: arguments.ttl,
         background: arguments.background,
-        remaining: &|| leadership.remaining(),
+        remaining: Box::new(|| leadership.remaining()),
         lost: Box::pin(leadership.lost()),
     };
     let job = held::run(&what, &mut signals, &arguments.command, &environment, lease);

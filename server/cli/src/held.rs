@@ -8,7 +8,7 @@ use quorate::ErrorCode;
 use quorate::lock::LockGuard;
 use quorate_server_base::failure::{Exit, Failure, warn};
 
-use super::command::{self, Background, Ended, Lease, Signals};
+use super::command::{self, Ended, Lease, Signals};
 use super::failure;
 
 /// The help's last paragraph, for "the lock" or "leadership".
@@ -33,10 +33,15 @@ pub async fn acquire<T>(
     signals: &mut Signals,
     acquisition: impl Future<Output = Result<T, quorate::Error>>,
 ) -> Result<T, Failure> {
-    tokio::select! {
-        held = Box::pin(acquisition) => held.map_err(|error| failure(&error)),
-        _ = signals.next() => Err(Failure::new(Exit::Failed, format!("interrupted while waiting for {what}"))),
-    }
+    let interrupted = || {
+        Failure::new(
+            Exit::Failed,
+            format!("interrupted while waiting for {what}"),
+        )
+    };
+    let held = signals.interrupt(Box::pin(acquisition)).await;
+    held.ok_or_else(interrupted)?
+        .map_err(|error| failure(&error))
 }
 
 /// Runs the command, and returns its exit code unless `what` was lost.
@@ -47,31 +52,13 @@ pub(super) async fn run(
     environment: &[(&str, String)],
     lease: Lease<'_>,
 ) -> Result<ExitCode, Failure> {
-    match command::run(line, environment, signals, Some(lease), async {}).await? {
+    match command::run(line, environment, None, signals, Some(lease), async {}).await? {
         Ended::Itself(code) => Ok(code.into()),
         Ended::Lost => Err(Failure::new(
             Exit::Lost,
             format!("{what} was lost; the command was terminated"),
         )),
     }
-}
-
-/// The same for a guard whose lease has this `ttl`.
-pub(super) async fn run_guarded(
-    what: &str,
-    signals: &mut Signals,
-    line: &[String],
-    environment: &[(&str, String)],
-    guard: &LockGuard,
-    (ttl, background): (Duration, Background),
-) -> Result<ExitCode, Failure> {
-    let lease = Lease {
-        ttl,
-        background,
-        remaining: &|| guard.remaining(),
-        lost: Box::pin(guard.lost()),
-    };
-    run(what, signals, line, environment, lease).await
 }
 
 /// Completes a guard's recipe after its command. It never exits with 8, which means that the command has not run.

@@ -185,16 +185,8 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Resul
     }
     let batches = context.client.start_watch(arguments.key.as_str(), options);
     let mut batches = batches.map_err(|error| failure(&error))?;
-    loop {
-        let batch = tokio::select! {
-            batch = batches.next() => batch,
-            _ = signals.next() => return Ok(()),
-        };
-        let batch = match batch {
-            Some(Ok(batch)) => batch,
-            Some(Err(error)) => return Err(failure(&error)),
-            None => return Ok(()),
-        };
+    while let Some(Some(batch)) = signals.interrupt(batches.next()).await {
+        let batch = batch.map_err(|error| failure(&error))?;
         for event in &batch.events {
             let kv = &event.kv;
             let key = String::from_utf8_lossy(&kv.key);
@@ -209,9 +201,9 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Resul
                     "kind": kind,
                     "key": bytes(&kv.key),
                     "value": bytes(&kv.value),
-                    "revision": kv.mod_revision,
-                }),
+                    "revision": kv.mod_revision}),
             )?;
         }
     }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use quorate_types::input;
 
-use super::command::Signals;
+use super::command::{Lease, Signals};
 use super::{Context, Ending, held, seconds, seconds_or_zero};
 
 pub(crate) const EXAMPLES: &str = concat!("\
@@ -65,16 +65,8 @@ pub(super) async fn run(context: &Context, arguments: LockArguments) -> Ending {
         ("QUORATE_LOCK_NAME", arguments.name.clone()),
         ("QUORATE_LOCK_TOKEN", guard.token().to_string()),
     ];
-    let LockArguments { command, ttl, .. } = &arguments;
-    let code = held::run_guarded(
-        &what,
-        &mut signals,
-        command,
-        &environment,
-        &guard,
-        (*ttl, arguments.background),
-    )
-    .await?;
+    let lease = Lease::of(&guard, arguments.ttl, arguments.background);
+    let code = held::run(&what, &mut signals, &arguments.command, &environment, lease).await?;
     held::release(&what, guard).await;
     Ok(code)
 }

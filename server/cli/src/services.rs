@@ -291,16 +291,10 @@ async fn watch(context: &Context, service: &str) -> Result<(), Failure> {
         .client
         .watch_service(service)
         .map_err(|error| super::failure(&error))?;
-    loop {
-        let event = tokio::select! {
-            event = events.next() => event,
-            _ = signals.next() => return Ok(()),
-        };
-        match event {
-            None => return Ok(()),
-            Some(event) => show(context, &event)?,
-        }
+    while let Some(Some(event)) = signals.interrupt(events.next()).await {
+        show(context, &event)?;
     }
+    Ok(())
 }
 
 fn show(context: &Context, event: &ServiceEvent) -> Result<(), Failure> {

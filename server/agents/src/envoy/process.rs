@@ -80,7 +80,7 @@ impl Envoy {
             "--disable-hot-restart",
         ]
         .map(str::to_owned);
-        let mut job = Job::prepare_in_background(&line, bootstrap.to_string().into())
+        let mut job = Job::prepare_in_background(&line, &[], bootstrap.to_string().into())
             .await
             .map_err(|error| {
                 let message = format!("cannot start Envoy's supervisor: {error}");

@@ -102,10 +102,7 @@ pub(super) async fn run(arguments: &MembersArguments, connection: &Connection) -
         return Box::pin(follower.before_stop(pod)).await.map(|()| 0.into());
     }
     let mut signals = Signals::catch()?;
-    tokio::select! {
-        () = Box::pin(follower.follow()) => {}
-        _ = signals.next() => {}
-    }
+    signals.interrupt(Box::pin(follower.follow())).await;
     Ok(0.into())
 }
 

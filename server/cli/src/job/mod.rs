@@ -58,12 +58,7 @@ impl Job {
 
     /// Starts a supervisor like [`prepare`](Self::prepare), but in its own process group, which does not get the
     /// terminal's signals.
-    pub async fn prepare_in_background(line: &[String], input: Bytes) -> io::Result<Self> {
-        Self::prepare_in_background_with(line, &[], input).await
-    }
-
-    /// The same, with these variables in the command's environment.
-    pub(crate) async fn prepare_in_background_with(
+    pub async fn prepare_in_background(
         line: &[String],
         environment: &[(&str, String)],
         input: Bytes,

@@ -37,6 +37,21 @@ impl Signals {
         fatal.try_for_each(|signal| self.add(signal))
     }
 
+    /// Catches the signals of both [`Self::catch`] and [`Self::catch_fatal`].
+    pub(crate) fn catch_all() -> Result<Self, Failure> {
+        let mut signals = Self::catch()?;
+        signals.catch_fatal()?;
+        Ok(signals)
+    }
+
+    /// The result of `work`, unless a signal comes first.
+    pub async fn interrupt<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            result = work => Some(result),
+            _ = self.next() => None,
+        }
+    }
+
     fn add(&mut self, signal: Signal) -> Result<(), Failure> {
         let stream = unix::signal(SignalKind::from_raw(signal.as_raw())).map_err(|error| {
             Failure::new(Exit::Failed, format!("cannot catch signals: {error}"))

@@ -39,8 +39,7 @@ pub fn run(arguments: &[OsString]) -> ExitCode {
 }
 
 async fn supervise(socket: &str, mut command: Command) -> Result<(), Failure> {
-    let mut signals = Signals::catch()?;
-    signals.catch_fatal()?;
+    let mut signals = Signals::catch_all()?;
     let mut exits = signal(SignalKind::child()).map_err(no_resources)?;
     let link = Link::connect(socket).await.map_err(|error| {
         Failure::new(

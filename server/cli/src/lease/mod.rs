@@ -228,9 +228,8 @@ async fn keep_alive(context: &Context, id: i64, once: bool) -> Result<(), Failur
             sleep_until(next).await;
             (Instant::now(), renew(context, id, timeout).await)
         };
-        let (started, renewed) = tokio::select! {
-            renewal = renewal => renewal,
-            _ = signals.next() => return Ok(()),
+        let Some((started, renewed)) = signals.interrupt(renewal).await else {
+            return Ok(());
         };
         let was_failing = std::mem::replace(&mut is_failing, renewed.is_err());
         next = started + if is_failing { retry } else { ttl / 3 };

@@ -16,7 +16,7 @@ use quorate_timetable::period::{self, Period, TimeZone};
 use serde_json::json;
 
 use self::checks::Firing;
-use super::command::Signals;
+use super::command::{Lease, Signals};
 use super::output::Format;
 use super::{Context, Ending, date, held, seconds, seconds_or_zero};
 
@@ -110,15 +110,8 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
         ("QUORATE_ONCE_TIME", shown),
         ("QUORATE_ONCE_TOKEN", run.token().to_string()),
     ];
-    let code = held::run_guarded(
-        &what,
-        &mut signals,
-        line,
-        &variables,
-        &run,
-        (*ttl, arguments.background),
-    )
-    .await?;
+    let lease = Lease::of(&run, *ttl, arguments.background);
+    let code = held::run(&what, &mut signals, line, &variables, lease).await?;
     if code != ExitCode::SUCCESS {
         held::release(&what, run.into_guard()).await;
     } else if interruptions.next().now_or_never().is_some() {

@@ -145,8 +145,7 @@ pub(super) async fn run(context: &Context, arguments: &RunArguments) -> Ending {
     {
         return Err(failure(&error));
     }
-    let mut signals = Signals::catch()?;
-    signals.catch_fatal()?;
+    let mut signals = Signals::catch_all()?;
     let runner: Runner<Partition> = group.runner().map_err(|error| failure(&error))?;
     let (mut next, mut running) = (Box::pin(runner.next().fuse()), FuturesUnordered::new());
     let (mut ending, mut is_joined, mut was_signalled) = (Ok(ExitCode::SUCCESS), true, false);
@@ -208,7 +207,7 @@ async fn work(
     let lease = Lease {
         ttl: arguments.ttl,
         background: command::Background::default(),
-        remaining: &|| partition.remaining(),
+        remaining: Box::new(|| partition.remaining()),
         lost: select(Box::pin(partition.lost()), hurry).map(drop).boxed(),
     };
     let (line, handover) = (&arguments.command, partition.stopping());

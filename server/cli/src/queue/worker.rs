@@ -71,8 +71,7 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
     let runner: &Runner<UndeliveredClaim> = &queue.runner().map_err(|error| failure(&error))?;
     let claim = |is_alone: bool| async move { (runner.try_next().await, is_alone) };
     // Each command has a listener of its own, so this one also sees the signals that are passed on.
-    let mut stop = Signals::catch()?;
-    stop.catch_fatal()?;
+    let mut stop = Signals::catch_all()?;
     // One claim at a time is in flight, so that --count is exact.
     let (mut claiming, mut running) = (None, FuturesUnordered::new());
     let (mut left, mut ending) = (arguments.count.unwrap_or(u64::MAX), Ok(0));
@@ -101,9 +100,7 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
                 match claim {
                     Ok(Some(claim)) => {
                         left -= 1;
-                        let mut signals = Signals::catch()?;
-                        signals.catch_fatal()?;
-                        running.push(deliver(claim, signals, &arguments));
+                        running.push(deliver(claim, Signals::catch_all()?, &arguments));
                     }
                     Ok(None) if is_alone => left = 0,
                     // A command may still return its item, or add others. Without a wait, ask again when one ends.
@@ -136,14 +133,10 @@ async fn deliver(
         ("QUORATE_ITEM_PRIORITY", item.priority.to_string()),
         ("QUORATE_ITEM_DELIVERIES", item.deliveries.to_string()),
     ];
-    let lease = Some(Lease {
-        ttl: arguments.consumer.ttl,
-        background: arguments.background,
-        remaining: &|| guard.remaining(),
-        lost: Box::pin(guard.lost()),
-    });
+    let (ttl, background) = (arguments.consumer.ttl, arguments.background);
+    let lease = Some(Lease::of(&guard, ttl, background));
     let (line, input, signals) = (&arguments.command, Some(item.value), &mut signals);
-    let ended = command::run_with_input(line, &environment, input, signals, lease, async {}).await;
+    let ended = command::run(line, &environment, input, signals, lease, async {}).await;
     reap_orphans();
     let fence = guard.fence();
     let ended = ended.inspect_err(|cause| fence.set_error(&cause.to_string()));

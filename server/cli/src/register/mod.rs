@@ -145,7 +145,8 @@ pub async fn run_with(
             left.cancelled().await;
         };
         // No lease: an instance that expires is registered again, and one that is removed keeps its command.
-        run_command(&arguments.command, &environment, signals, None, withdraw).await
+        let line = &arguments.command;
+        run_command(line, &environment, None, signals, None, withdraw).await
     };
     let presence = presence.map(|outcome| outcome.unwrap_or_else(warn));
     match tokio::join!(presence, job).1? {

@@ -71,26 +71,16 @@ pub(super) async fn run(context: &Context, arguments: RunArguments) -> Ending {
     let runner = schedule.runner().map_err(|error| failure(&error))?;
     let mut lanes = Vec::new();
     for _ in 0..runner.lanes() {
-        lanes.push(Box::pin(lane(&runner, all_signals()?, &arguments)));
+        let lane = Box::pin(lane(&runner, Signals::catch_all()?, &arguments));
+        lanes.push(lane.inspect(|_| runner.stop()));
     }
     // The loop outlasts any outage, and so would hide a wrong address.
     context
         .call(context.client.job_status(&arguments.name, 1))
         .await?;
-    let endings = join_all(
-        lanes
-            .into_iter()
-            .map(|lane| lane.inspect(|_| runner.stop())),
-    )
-    .await;
+    let endings = join_all(lanes).await;
     let failed = endings.into_iter().find(|ending| *ending != Ok(0));
     failed.unwrap_or(Ok(0)).map(ExitCode::from)
-}
-
-fn all_signals() -> Result<Signals, Failure> {
-    let mut signals = Signals::catch()?;
-    signals.catch_fatal()?;
-    Ok(signals)
 }
 
 /// Runs one time after another until a signal, and returns the exit code.
@@ -158,14 +148,9 @@ async fn execute(
         ("QUORATE_SCHEDULE_TIME", time),
         ("QUORATE_SCHEDULE_TOKEN", guard.token().to_string()),
     ];
-    let lease = Some(Lease {
-        ttl: arguments.ttl,
-        background: arguments.background,
-        remaining: &|| guard.remaining(),
-        lost: Box::pin(guard.lost()),
-    });
-    let signals = &mut Signals::catch()?;
-    let ended = command::run(&arguments.command, &environment, signals, lease, async {}).await;
+    let lease = Some(Lease::of(guard, arguments.ttl, arguments.background));
+    let (line, signals) = (&arguments.command, &mut Signals::catch()?);
+    let ended = command::run(line, &environment, None, signals, lease, async {}).await;
     reap_orphans();
     ended
 }

@@ -54,10 +54,8 @@ pub(super) struct Cancellation {
 
 impl Cancellation {
     pub(super) fn new() -> Result<Self, Failure> {
-        let mut signals = Signals::catch()?;
-        signals.catch_fatal()?;
         Ok(Self {
-            signals,
+            signals: Signals::catch_all()?,
             caught: None,
         })
     }
