@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_server_base::receivers::{Kind, Receiver, Receivers};
 
 use super::ServeArguments;
+use super::values::period_or;
 
 /// Maximum number of receivers of each kind: webhooks and Alertmanagers.
 const MAX_RECEIVERS: usize = 8;
@@ -28,9 +29,7 @@ impl fmt::Debug for SecretUrl {
 }
 
 pub(super) fn receivers(settings: &ServeArguments) -> Result<Receivers, String> {
-    let repeat = settings
-        .alert_repeat
-        .map_or(DEFAULT_REPEAT, |period| period.0);
+    let repeat = period_or(settings.alert_repeat, DEFAULT_REPEAT);
     let mut receivers = Receivers {
         all: Vec::new(),
         repeat: (!repeat.is_zero()).then_some(repeat),

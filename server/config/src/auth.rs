@@ -51,15 +51,15 @@ pub struct JwtOptions {
     pub ttl: Duration,
 }
 
-pub(super) fn options(settings: &ServeArguments, sso: SsoOptions) -> AuthOptions {
+pub(super) fn options(settings: &ServeArguments) -> Result<AuthOptions, String> {
     let default = AuthOptions::default();
-    AuthOptions {
+    Ok(AuthOptions {
         jwt: settings.auth_token.clone().and_then(|kind| kind.0),
         token_ttl: settings.auth_token_ttl.unwrap_or(default.token_ttl),
         bcrypt_cost: settings.bcrypt_cost.unwrap_or(default.bcrypt_cost),
         is_expected: settings.expect_auth.unwrap_or(false),
-        sso,
-    }
+        sso: SsoOptions::of(&settings.sso)?,
+    })
 }
 
 /// `simple`, or `jwt` with its options.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::ServeArguments;
+use super::values::period_or;
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(3_600);
 const MAX_INTERVAL: Duration = Duration::from_secs(366 * 86_400);
@@ -37,16 +38,12 @@ impl BackupSettings {
             }
             return Ok(None);
         };
-        let interval = settings
-            .backup_interval
-            .map_or(DEFAULT_INTERVAL, |period| period.0);
+        let interval = period_or(settings.backup_interval, DEFAULT_INTERVAL);
         if !(Duration::from_secs(1)..=MAX_INTERVAL).contains(&interval) {
             return Err("'--backup-interval' must be from 1 second to 366 days".to_owned());
         }
         let keep = settings.backup_keep.map_or(DEFAULT_KEEP, |count| count.0);
-        let log_interval = settings
-            .backup_log_interval
-            .map_or(DEFAULT_LOG_INTERVAL, |period| period.0);
+        let log_interval = period_or(settings.backup_log_interval, DEFAULT_LOG_INTERVAL);
         if !log_interval.is_zero()
             && !(Duration::from_secs(1)..=MAX_INTERVAL).contains(&log_interval)
         {

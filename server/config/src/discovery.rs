@@ -31,19 +31,15 @@ pub struct V2Discovery {
 }
 
 impl V2Discovery {
-    pub(super) fn of(
-        url: Option<String>,
-        fallback: Option<Fallback>,
-        access: DiscoveryAccess,
-    ) -> Option<Self> {
+    pub(super) fn of(settings: &ServeArguments) -> Option<Self> {
+        let default = match settings.from_etcd {
+            true => Fallback::Proxy,
+            false => Fallback::Exit,
+        };
         Some(Self {
-            url: url.filter(|url| !url.is_empty())?,
-            fallback: fallback.unwrap_or(if access.from_etcd {
-                Fallback::Proxy
-            } else {
-                Fallback::Exit
-            }),
-            access,
+            url: settings.discovery.clone().filter(|url| !url.is_empty())?,
+            fallback: settings.discovery_fallback.unwrap_or(default),
+            access: DiscoveryAccess::of(settings),
         })
     }
 }
@@ -127,15 +123,10 @@ impl TokenDiscovery {
     ///
     /// # Errors
     /// When they say half of it.
-    pub(super) fn of(
-        endpoints: Option<Vec<PeerUrl>>,
-        token: Option<String>,
-        fallback: Option<Fallback>,
-        access: DiscoveryAccess,
-    ) -> Result<Option<Self>, String> {
-        let endpoints = endpoints.unwrap_or_default();
-        let token = token.unwrap_or_default();
-        if token.contains('/') && !access.from_etcd {
+    pub(super) fn of(settings: &ServeArguments) -> Result<Option<Self>, String> {
+        let endpoints = settings.discovery_endpoints.clone().unwrap_or_default();
+        let token = settings.discovery_token.clone().unwrap_or_default();
+        if token.contains('/') && !settings.from_etcd {
             return Err("'discovery-token' must not contain '/'".to_owned());
         }
         match (endpoints.is_empty(), token.is_empty()) {
@@ -143,8 +134,8 @@ impl TokenDiscovery {
             (false, false) => Ok(Some(Self {
                 endpoints,
                 token,
-                fallback: fallback.unwrap_or_default(),
-                access,
+                fallback: settings.discovery_fallback.unwrap_or_default(),
+                access: DiscoveryAccess::of(settings),
             })),
             _ => Err("'discovery-endpoints' and 'discovery-token' must be set together".to_owned()),
         }
@@ -205,16 +196,13 @@ pub struct SrvDiscovery {
 
 impl SrvDiscovery {
     /// What the settings say; nothing without a domain. An empty text is none, as in etcd.
-    pub(super) fn of(
-        domain: Option<String>,
-        suffix: Option<String>,
-        server: Option<SocketAddr>,
-    ) -> Option<Self> {
-        let domain = domain?.trim_end_matches('.').to_owned();
+    pub(super) fn of(settings: &ServeArguments) -> Option<Self> {
+        let domain = settings.discovery_srv.as_ref()?.trim_end_matches('.');
+        let suffix = settings.discovery_srv_name.clone();
         (!domain.is_empty()).then_some(Self {
-            domain,
+            domain: domain.to_owned(),
             suffix: suffix.filter(|suffix| !suffix.is_empty()),
-            server,
+            server: settings.discovery_dns,
         })
     }
 
@@ -237,12 +225,11 @@ mod tests {
     fn a_list_has_a_place_and_a_token() {
         let of = |endpoints: &[&str], token: &str| {
             let endpoints = endpoints.iter().map(|url| url.parse().unwrap());
-            TokenDiscovery::of(
-                Some(endpoints.collect()),
-                Some(token.to_owned()),
-                None,
-                DiscoveryAccess::default(),
-            )
+            TokenDiscovery::of(&ServeArguments {
+                discovery_endpoints: Some(endpoints.collect()),
+                discovery_token: Some(token.to_owned()),
+                ..ServeArguments::default()
+            })
         };
         let found = of(&["h:1"], "t").unwrap().unwrap();
         assert_eq!(found.fallback.role(), None);
@@ -255,7 +242,11 @@ mod tests {
     #[test]
     fn records_are_asked_for_as_etcd_names_them() {
         let of = |domain: &str, suffix: Option<&str>| {
-            SrvDiscovery::of(Some(domain.to_owned()), suffix.map(str::to_owned), None)
+            SrvDiscovery::of(&ServeArguments {
+                discovery_srv: Some(domain.to_owned()),
+                discovery_srv_name: suffix.map(str::to_owned),
+                ..ServeArguments::default()
+            })
         };
         let plain = ["_quorate-server._tcp.x.org.", "_etcd-server._tcp.x.org."];
         assert_eq!(of("x.org", None).unwrap().questions(false), plain);
@@ -265,6 +256,6 @@ mod tests {
         let secure = of("x.org", Some("east")).unwrap().questions(true);
         assert_eq!(secure[1], "_etcd-server-ssl-east._tcp.x.org.");
         assert_eq!(of("", Some("east")), None);
-        assert_eq!(SrvDiscovery::of(None, None, None), None);
+        assert_eq!(SrvDiscovery::of(&ServeArguments::default()), None);
     }
 }

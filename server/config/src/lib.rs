@@ -56,6 +56,7 @@ pub use variables::misspelt_variables;
 use self::limits::CountLimits;
 use self::secure::JoinTarget;
 pub use self::secure::SecureSettings;
+use self::values::period_or;
 
 const REQUEST_SIZES: RangeInclusive<usize> = 4 << 10..=64 << 20;
 const WATCH_PROGRESS_INTERVALS: RangeInclusive<Duration> =
@@ -195,14 +196,9 @@ impl Config {
         let settings = arguments.over(file);
         let limits = CountLimits::of(&settings);
         let secure = SecureSettings::of(&settings).map_err(usage)?;
-        let discovery_access = discovery::DiscoveryAccess::of(&settings);
-        let auth = auth::options(
-            &settings,
-            sso::SsoOptions::of(&settings.sso).map_err(usage)?,
-        );
+        let auth = auth::options(&settings).map_err(usage)?;
         let receivers = alerts::receivers(&settings).map_err(usage)?;
         let backups = BackupSettings::of(&settings).map_err(usage)?;
-        let join = settings.join.unwrap_or_default().into_iter();
         // etcd's default keeps everything.
         let default = if settings.from_etcd {
             "0"
@@ -216,13 +212,10 @@ impl Config {
         let mode = settings.auto_compaction_mode.unwrap_or_default();
         let auto_compaction = Retention::parse(mode, retention).map_err(usage)?;
         let keeps_all_history = auto_compaction.is_none() && retention != retention::QUOTA;
-        let discovery = TokenDiscovery::of(
-            settings.discovery_endpoints,
-            settings.discovery_token,
-            settings.discovery_fallback,
-            discovery_access.clone(),
-        )
-        .map_err(usage)?;
+        let discovery = TokenDiscovery::of(&settings).map_err(usage)?;
+        let (discovery_srv, discovery_v2) =
+            (SrvDiscovery::of(&settings), V2Discovery::of(&settings));
+        let join = settings.join.unwrap_or_default().into_iter();
         let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         let usual = Timing::default();
         let mut config = Self {
@@ -256,17 +249,9 @@ impl Config {
                 .collect(),
             ready_file: settings.ready_file,
             initial_cluster: settings.initial_cluster.unwrap_or_default(),
-            discovery_srv: SrvDiscovery::of(
-                settings.discovery_srv,
-                settings.discovery_srv_name,
-                settings.discovery_dns,
-            ),
+            discovery_srv,
             discovery,
-            discovery_v2: V2Discovery::of(
-                settings.discovery,
-                settings.discovery_fallback,
-                discovery_access,
-            ),
+            discovery_v2,
             initial_cluster_state: settings.initial_cluster_state.unwrap_or_default(),
             initial_cluster_token: settings
                 .initial_cluster_token
@@ -283,9 +268,7 @@ impl Config {
             slot_moves: settings
                 .slot_moves
                 .unwrap_or(const { NonZeroU16::new(128).unwrap() }),
-            data_node_patience: settings
-                .data_node_patience
-                .map_or(Duration::from_secs(60), |period| period.0),
+            data_node_patience: period_or(settings.data_node_patience, Duration::from_secs(60)),
             auto_promote: settings.auto_promote.unwrap_or_default(),
             auto_repair: settings.auto_repair.unwrap_or_default() && !settings.force_new_cluster,
             lease_reads: settings.lease_reads.unwrap_or_default(),
@@ -301,16 +284,13 @@ impl Config {
                 None => Duration::from_secs(2 * 3600),
             },
             timing: Timing::new(
-                settings
-                    .heartbeat_interval
-                    .map_or(usual.heartbeat, |period| period.0),
-                settings
-                    .election_timeout
-                    .map_or(usual.election, |period| period.0),
+                period_or(settings.heartbeat_interval, usual.heartbeat),
+                period_or(settings.election_timeout, usual.election),
             ),
-            watch_progress_interval: settings
-                .watch_progress_interval
-                .map_or(Duration::from_secs(600), |period| period.0),
+            watch_progress_interval: period_or(
+                settings.watch_progress_interval,
+                Duration::from_secs(600),
+            ),
             max_cluster_version: settings.max_cluster_version.unwrap_or(u32::MAX),
             corruption_check_interval: settings
                 .corruption_check_interval
@@ -318,26 +298,16 @@ impl Config {
                     (!period.0.is_zero()).then_some(period.0)
                 }),
             is_warm_up_default: settings.registry_warm_up.is_none(),
-            registry_warm_up: settings
-                .registry_warm_up
-                .map_or(Duration::from_secs(15), |period| period.0),
+            registry_warm_up: period_or(settings.registry_warm_up, Duration::from_secs(15)),
             is_push_interval_default: settings.push_interval.is_none(),
-            push_interval: settings
-                .push_interval
-                .map_or(Duration::from_millis(50), |period| period.0),
-            traffic_interval: settings
-                .traffic_interval
-                .map_or(Duration::from_secs(10), |period| period.0),
+            push_interval: period_or(settings.push_interval, Duration::from_millis(50)),
+            traffic_interval: period_or(settings.traffic_interval, Duration::from_secs(10)),
             eviction_budget: Some(EvictionBudget {
                 percent: settings.eviction_budget.map_or(15, |share| share.0),
-                refill: settings
-                    .eviction_refill
-                    .map_or(Duration::from_secs(60), |period| period.0),
+                refill: period_or(settings.eviction_refill, Duration::from_secs(60)),
             })
             .filter(|budget| budget.percent < 100),
-            drain_timeout: settings
-                .drain_timeout
-                .map_or(Duration::from_secs(5), |period| period.0),
+            drain_timeout: period_or(settings.drain_timeout, Duration::from_secs(5)),
             quota_bytes: settings.quota.map_or(8 << 30, |size| size.0),
             max_request_bytes: settings.max_request_size.map_or(1536 << 10, |size| size.0),
             max_answer_bytes: settings.max_answer_size.map_or(256 << 20, |size| size.0),
@@ -406,11 +376,8 @@ impl Config {
             ("'discovery-token'", self.discovery.is_some()),
             ("--discovery", self.discovery_v2.is_some()),
         ];
-        let chosen: Vec<&str> = ways
-            .iter()
-            .filter(|(_, is_chosen)| *is_chosen)
-            .map(|(way, _)| *way)
-            .collect();
+        let chosen = ways.iter().filter(|(_, is_chosen)| *is_chosen);
+        let chosen = Vec::from_iter(chosen.map(|(way, _)| *way));
         if chosen.len() > 1 {
             return Err(format!(
                 "{} are mutually exclusive; set only one. A new or replaced member of a running cluster needs only --join",

@@ -3,31 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::Args;
 use quorate_server_base::address::confidential_url;
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::input;
 use url::Url;
 
+use crate::arguments::section;
+use crate::values::OptionalBool;
+
 const DEFAULT_SESSION_TTL: Duration = Duration::from_secs(8 * 3600);
 
-macro_rules! settings {
-    ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
-        #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
-        pub struct SsoArguments {
-            $($(#[$meta])* #[arg(long, help_heading = "Single sign-on", hide_env_values = true)] $name: Option<$kind>,)*
-        }
-
-        impl SsoArguments {
-            /// Merges two layers of settings: `below` supplies the values that are unset here.
-            pub(crate) fn over(self, below: Self) -> Self {
-                Self { $($name: self.$name.or(below.$name),)* }
-            }
-        }
-    };
-}
-
-settings! {
+section! {
+    SsoArguments, "Single sign-on";
     /// OpenID Connect provider with which people log in to the console and the command line, exactly as its tokens name
     /// it. Use the same value on every member [default: none]
     #[arg(env = "QUORATE_OIDC_ISSUER", value_name = "URL")]
@@ -55,7 +42,7 @@ settings! {
 
     /// Accept an email address as a name only if the claim email_verified, or Entra ID's xms_edov, is true [default: reject it
     /// only if email_verified is false]
-    #[arg(env = "QUORATE_OIDC_REQUIRE_VERIFIED_EMAIL", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_OIDC_REQUIRE_VERIFIED_EMAIL", optional_bool())]
     oidc_require_verified_email: bool,
 
     /// Claim that lists a person's groups; dots lead into a nested claim [default: groups]

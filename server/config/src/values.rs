@@ -52,6 +52,23 @@ pub(super) fn cause(error: quorate_types::Error) -> String {
     error.to_string()
 }
 
+/// Lets `#[arg(optional_bool())]` declare a flag that means `true` if it has no value.
+pub(crate) trait OptionalBool {
+    fn optional_bool(self) -> Self;
+}
+
+impl OptionalBool for Arg {
+    fn optional_bool(self) -> Self {
+        let flag = self.value_name("BOOL").num_args(0..=1);
+        flag.default_missing_value("true")
+    }
+}
+
+/// The duration of a setting, or `default` if it is not set.
+pub(super) fn period_or(setting: Option<Period>, default: Duration) -> Duration {
+    setting.map_or(default, |period| period.0)
+}
+
 /// Where a web page is from, as browsers say it: `SCHEME://HOST[:PORT]`; or `*`, for anywhere.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin(HeaderValue);

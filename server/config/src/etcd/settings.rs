@@ -104,6 +104,7 @@ fn apply(
 }
 
 fn warn_where_etcd_refuses(to: &mut ServeArguments, from_file: bool) {
+    let discovers = discovers(to);
     let mut warn = |why: &str| {
         to.etcd
             .warnings
@@ -127,8 +128,6 @@ fn warn_where_etcd_refuses(to: &mut ServeArguments, from_file: bool) {
             ));
         }
     }
-    let discovers =
-        to.discovery_srv.is_some() || to.discovery_token.is_some() || to.discovery.is_some();
     let is_named = to.name.as_ref().is_some_and(|name| name != "default");
     let mut advertised = to.advertise_peer.iter().flatten();
     let is_moved =
@@ -201,8 +200,7 @@ fn clamp(to: &mut ServeArguments) {
 
 /// Finds the settings that refer to a cluster without saying where it is.
 fn check_bootstrap(to: &mut ServeArguments) {
-    let discovers =
-        to.discovery_srv.is_some() || to.discovery_token.is_some() || to.discovery.is_some();
+    let discovers = discovers(to);
     let members = to.initial_cluster.as_deref().unwrap_or_default();
     // etcd's sample file has its default, which discovery replaces.
     if discovers
@@ -245,4 +243,8 @@ fn set_defaults(to: &mut ServeArguments) {
             .filter(|url| !address::is_local(url))
             .find_map(address::ip);
     }
+}
+
+fn discovers(to: &ServeArguments) -> bool {
+    to.discovery_srv.is_some() || to.discovery_token.is_some() || to.discovery.is_some()
 }

@@ -3,28 +3,12 @@
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use clap::Args;
-
 use super::values::{CipherSuite, PortKind, TlsVersion};
-use crate::values::positive;
+use crate::arguments::section;
+use crate::values::{OptionalBool, positive};
 
-macro_rules! settings {
-    ($($(#[$meta:meta])* $name:ident: $kind:ty,)*) => {
-        #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
-        pub struct TlsArguments {
-            $($(#[$meta])* #[arg(long, help_heading = "TLS", hide_env_values = true)] pub(crate) $name: Option<$kind>,)*
-        }
-
-        impl TlsArguments {
-            /// Merges two layers of settings: `below` supplies the values that are unset here.
-            pub(crate) fn over(self, below: Self) -> Self {
-                Self { $($name: self.$name.or(below.$name),)* }
-            }
-        }
-    };
-}
-
-settings! {
+section! {
+    TlsArguments, "TLS";
     /// PEM certificate for the client port, followed by any intermediate CAs. Turns TLS on for each --listen-client
     /// address that does not begin with http://. Like all TLS files, it is read again when it changes
     #[arg(env = "QUORATE_CERT_FILE", value_name = "FILE")]
@@ -40,7 +24,7 @@ settings! {
 
     /// Take the common name of a client's certificate as its user, unless it sends a token. Requires
     /// --trusted-ca-file [default: false]
-    #[arg(env = "QUORATE_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_CLIENT_CERT_AUTH", optional_bool())]
     client_cert_auth: bool,
 
     /// Comma-separated common names; a client's certificate must have one of them [default: any]
@@ -58,7 +42,7 @@ settings! {
 
     /// Use a self-signed certificate instead of --cert-file. It encrypts, but proves nothing to clients
     /// [default: false]
-    #[arg(env = "QUORATE_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_AUTO_TLS", optional_bool())]
     auto_tls: bool,
 
     /// PEM certificate for the peer port and for dialling other members. Turns TLS on for each --listen-peer address
@@ -75,7 +59,7 @@ settings! {
     peer_trusted_ca_file: PathBuf,
 
     /// Do not start without --peer-trusted-ca-file [default: false]
-    #[arg(env = "QUORATE_PEER_CLIENT_CERT_AUTH", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_PEER_CLIENT_CERT_AUTH", optional_bool())]
     peer_client_cert_auth: bool,
 
     /// Comma-separated common names; a member's certificate must have one of them [default: any]
@@ -89,8 +73,7 @@ settings! {
 
     /// Do not match a member's certificate with the address that it connects from, for example behind NAT
     /// [default: false]
-    #[arg(env = "QUORATE_PEER_SKIP_CLIENT_SAN_VERIFICATION", value_name = "BOOL", num_args = 0..=1,
-          default_missing_value = "true")]
+    #[arg(env = "QUORATE_PEER_SKIP_CLIENT_SAN_VERIFICATION", optional_bool())]
     peer_skip_client_san_verification: bool,
 
     /// Revocation lists for members' certificates, in PEM or DER
@@ -107,7 +90,7 @@ settings! {
 
     /// Use a self-signed certificate instead of --peer-cert-file. It encrypts, but members do not verify each other
     /// [default: false]
-    #[arg(env = "QUORATE_PEER_AUTO_TLS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_PEER_AUTO_TLS", optional_bool())]
     peer_auto_tls: bool,
 
     /// Lifetime of the certificates of --auto-tls and --peer-auto-tls [default: 1]
@@ -121,7 +104,7 @@ settings! {
 
     /// Reject the legacy forms of certificates, such as version 1, that webpki does not verify. 'quorate doctor' shows
     /// whether any are in use
-    #[arg(env = "QUORATE_STRICT_CERTIFICATES", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(env = "QUORATE_STRICT_CERTIFICATES", optional_bool())]
     strict_certificates: bool,
 
     /// Oldest TLS version for clients and members [default: TLS1.2]
@@ -163,12 +146,10 @@ settings! {
 
     /// Allow plaintext to --discovery-endpoints, unless they begin with https:// or a file for them is set
     /// [default: true]
-    #[arg(env = "QUORATE_DISCOVERY_INSECURE_TRANSPORT", value_name = "BOOL", num_args = 0..=1,
-          default_missing_value = "true")]
+    #[arg(env = "QUORATE_DISCOVERY_INSECURE_TRANSPORT", optional_bool())]
     discovery_insecure_transport: bool,
 
     /// Accept any certificate from --discovery-endpoints [default: false]
-    #[arg(env = "QUORATE_DISCOVERY_INSECURE_SKIP_TLS_VERIFY", value_name = "BOOL", num_args = 0..=1,
-          default_missing_value = "true")]
+    #[arg(env = "QUORATE_DISCOVERY_INSECURE_SKIP_TLS_VERIFY", optional_bool())]
     discovery_insecure_skip_tls_verify: bool,
 }
