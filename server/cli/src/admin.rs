@@ -1,6 +1,6 @@
 //! Helpers for the admin commands: calls to `quorate.v1.RegistryAdmin`, and audit information.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Args;
 use quorate::ErrorCode;
@@ -10,6 +10,7 @@ use quorate_proto::v1::{
     SlotsResponse,
 };
 use quorate_server_admin::{Admin, Rpc};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use serde_json::Value;
@@ -52,8 +53,7 @@ pub(super) fn print_signed(
     columns: &[&str],
     rows: impl Iterator<Item = (Vec<Value>, Option<Signature>)>,
 ) -> Result<(), Failure> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.unwrap_or_default().as_secs();
+    let now = now_ms() / 1_000;
     let rows: Vec<_> = rows
         .map(|(row, one)| (row, one.unwrap_or_default()))
         .collect();

@@ -166,8 +166,7 @@ impl Server {
 
     /// Ends a command with a sentence, or with a JSON document.
     pub(super) fn done(&self, sentence: &str, document: &Value) -> Result<(), Failure> {
-        self.printer.step(&[sentence], document)?;
-        Ok(())
+        self.printer.step(&[sentence], document)
     }
 }
 

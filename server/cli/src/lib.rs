@@ -187,6 +187,18 @@ pub fn seconds_or_zero(text: &str) -> Result<Duration, Error> {
     input::duration(text, Some(Duration::from_secs(1)))
 }
 
+/// Parses a whole number from 1. `if_zero` is the error for 0.
+fn positive<T: TryFrom<u64> + Default + PartialEq>(text: &str, if_zero: &str) -> Result<T, String> {
+    match input::count(text).map_err(|error| error.to_string())? {
+        zero if zero == T::default() => Err(if_zero.to_owned()),
+        number => Ok(number),
+    }
+}
+
+fn revision<T: TryFrom<u64> + Default + PartialEq>(text: &str) -> Result<T, String> {
+    positive(text, "revisions start at 1")
+}
+
 /// A command's own arguments, and how to reach a server.
 #[derive(Args, Debug)]
 pub struct With<A: Args> {
@@ -389,11 +401,8 @@ pub fn check_variables(server_settings: &[String]) {
 
 /// Runs a command's work on a runtime of its own, and reports its failure.
 pub fn block_on(work: impl Future<Output = Ending>) -> ExitCode {
-    let runtime = match tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-    {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = match builder.worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
             return Failure::new(
@@ -471,6 +480,12 @@ async fn answer(command: ClientCommand) -> Ending {
 }
 
 impl<A: Args> With<A> {
+    pub fn new(arguments: A, connection: Connection) -> Self {
+        Self {
+            arguments,
+            connection,
+        }
+    }
     /// Runs a command on a client of its own, and closes that whatever happened.
     pub async fn run<T>(
         self,
@@ -514,7 +529,10 @@ pub struct Context {
 
 impl Context {
     /// Awaits a call, and converts its error to a command-line failure.
-    async fn call<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, Failure> {
+    pub async fn call<T>(
+        &self,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Failure> {
         call.await.map_err(|error| failure(&error))
     }
 }

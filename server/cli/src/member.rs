@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use quorate::ErrorCode;
 use quorate_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest,
@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::output::{Format, Printer};
 use super::reach::{self, Unanswered};
 use super::survey::member_statuses;
-use super::{Connection, Required};
+use super::{Connection, Required, With};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,10 +39,7 @@ Examples:
 #[derive(Debug, Subcommand)]
 pub enum MemberCommand {
     /// List the members; without a quorum, list the last known ones and exit with 7
-    List {
-        #[command(flatten)]
-        connection: Connection,
-    },
+    List(Connection),
     /// Add a member before starting it; it becomes a voter once it has caught up
     Add {
         /// Peer addresses of the new member
@@ -55,12 +52,7 @@ pub enum MemberCommand {
         connection: Connection,
     },
     /// Remove a member permanently; it shuts down, and its data directory cannot be reused
-    Remove {
-        /// Member name or hexadecimal ID
-        member: String,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    Remove(With<Named>),
     /// Update a member's peer addresses
     Update {
         /// Member name or hexadecimal ID
@@ -82,24 +74,20 @@ pub enum MemberCommand {
         connection: Connection,
     },
     /// Promote a learner to a voter
-    Promote {
-        /// Member name or hexadecimal ID
-        member: String,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    Promote(With<Named>),
     /// Transfer Raft leadership to a voter
-    Lead {
-        /// Member name or hexadecimal ID
-        member: String,
-        #[command(flatten)]
-        connection: Connection,
-    },
+    Lead(With<Named>),
+}
+
+#[derive(Args, Debug)]
+pub struct Named {
+    /// Member name or hexadecimal ID
+    member: String,
 }
 
 pub(super) async fn run(arguments: Required<MemberCommand>) -> Result<(), Failure> {
     match arguments.action {
-        MemberCommand::List { connection } => match Cluster::try_reach(&connection).await {
+        MemberCommand::List(connection) => match Cluster::try_reach(&connection).await {
             Ok(cluster) => cluster.print().await?,
             Err(unanswered) => {
                 if let Some(channel) = unanswered.leaderless
@@ -119,9 +107,10 @@ pub(super) async fn run(arguments: Required<MemberCommand>) -> Result<(), Failur
             let mut cluster = Cluster::reach(&connection).await?;
             cluster.add(&peer_urls, learner).await?;
         }
-        MemberCommand::Remove { member, connection } => {
-            let mut cluster = Cluster::reach(&connection).await?;
-            let id = cluster.remove(&member, &connection).await?;
+        MemberCommand::Remove(with) => {
+            let (member, connection) = (&with.arguments.member, &with.connection);
+            let mut cluster = Cluster::reach(connection).await?;
+            let id = cluster.remove(member, connection).await?;
             cluster.show().await?;
             cluster.tell(&format!(
                 "Removed {id:x}. The member shuts down once it is notified; its data directory cannot be reused."
@@ -151,21 +140,19 @@ pub(super) async fn run(arguments: Required<MemberCommand>) -> Result<(), Failur
             cluster.tell(&format!("Removed {id:x}."));
             cluster.add(&peer_urls, false).await?;
         }
-        MemberCommand::Promote { member, connection } => {
-            let mut cluster = Cluster::reach(&connection).await?;
-            let id = cluster.find(&member)?;
+        MemberCommand::Promote(with) => {
+            let mut cluster = Cluster::reach(&with.connection).await?;
+            let id = cluster.find(&with.arguments.member)?;
             let promoted = cluster.channel.member_promote(MemberPromoteRequest { id });
             promoted.await.map_err(|status| refused(&status))?;
             cluster.show().await?;
         }
-        MemberCommand::Lead { member, connection } => {
-            let mut cluster = Cluster::reach(&connection).await?;
-            let target_id = cluster.find(&member)?;
-            let moved = cluster
-                .channel
-                .move_leader(MoveLeaderRequest { target_id })
-                .await;
-            moved.map_err(|status| {
+        MemberCommand::Lead(with) => {
+            let member = &with.arguments.member;
+            let mut cluster = Cluster::reach(&with.connection).await?;
+            let target_id = cluster.find(member)?;
+            let moved = cluster.channel.move_leader(MoveLeaderRequest { target_id });
+            moved.await.map_err(|status| {
                 let why = format!("cannot make '{member}' the leader: {}", status.message());
                 super::denied(&status).unwrap_or_else(|| refused(&status.with_message(why)))
             })?;
@@ -350,9 +337,7 @@ impl Cluster {
 
 async fn list(channel: &Admin, linearizable: bool) -> Result<Vec<Member>, ServiceError> {
     let request = reach::exact_members(linearizable);
-    let listed = channel.member_list(request).await;
-    let listed = listed?;
-    Ok(listed.members)
+    Ok(channel.member_list(request).await?.members)
 }
 
 fn row(member: &Member, leader: u64, is_up: Option<bool>) -> Vec<Value> {

@@ -13,16 +13,17 @@ use serde_json::{Map, Value};
 const MAX_CELL: usize = 1024;
 
 /// The shape of the output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Human-readable text
+    #[default]
     Table,
     /// One JSON document, or one per line for commands that stream
     Json,
 }
 
 /// The `--output` flag.
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Copy, Debug, Default)]
 #[group(id = "output-flag")]
 pub struct Output {
     /// Output format

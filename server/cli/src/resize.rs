@@ -75,14 +75,12 @@ pub(super) async fn run(arguments: ResizeArguments) -> Result<(), Failure> {
             return Err(Failure::new(Exit::Usage, why));
         }
     }
-    let mut resize = Resize {
-        deployed: arguments.from.into_iter().collect(),
-        sizes,
-        connection: arguments.connection,
-        signature: arguments.signing.into(),
-        progress: String::new(),
-    };
-    match timeout(arguments.timeout, resize.finish()).await {
+    let (deployed, signature) = (
+        arguments.from.into_iter().collect(),
+        arguments.signing.into(),
+    );
+    let resizing = to_sizes(&arguments.connection, sizes, deployed, signature);
+    match timeout(arguments.timeout, resizing).await {
         Ok(finished) => finished,
         Err(_) => Err(Failure::new(
             Exit::NotAcquired,
@@ -201,16 +199,12 @@ impl Resize {
                 ..group::size_request(name)
             };
             let found = channel.range(request).await?;
-            let recorded = group::size_in(&found);
-            let deployed = self.deployed.get(name).copied();
-            groups.insert(
-                name.clone(),
-                Group {
-                    wanted,
-                    deployed,
-                    recorded,
-                },
-            );
+            let group = Group {
+                wanted,
+                deployed: self.deployed.get(name).copied(),
+                recorded: group::size_in(&found),
+            };
+            groups.insert(name.clone(), group);
         }
         let members = channel
             .member_list(reach::exact_members(linearizable))

@@ -9,6 +9,7 @@ use super::Context;
 const PAGE: u32 = 10_000;
 
 /// A read in progress.
+#[derive(Default)]
 pub(super) struct Scan {
     /// Where the next page starts; `None` at the end.
     next: Option<RangeOptions>,
@@ -24,10 +25,7 @@ impl Scan {
     pub(super) fn new(range: RangeOptions) -> Self {
         Self {
             next: Some(range),
-            revision: 0,
-            remaining: None,
-            stale: false,
-            keys_only: false,
+            ..Self::default()
         }
     }
 

@@ -49,15 +49,10 @@ pub struct Mapping {
     role: String,
 }
 
-pub(super) async fn run(
-    With {
-        arguments,
-        connection,
-    }: With<Required<SsoCommand>>,
-) -> Result<(), Failure> {
-    let server = Server::reach(&connection).await?;
+pub(super) async fn run(command: With<Required<SsoCommand>>) -> Result<(), Failure> {
+    let server = Server::reach(&command.connection).await?;
     let admin = &server.admin;
-    match arguments.action {
+    match command.arguments.action {
         SsoCommand::Map(Mapping { group, role }) => {
             let user = format!("{GROUP_PREFIX}{group}");
             // First, so that a misspelt role leaves no group behind. The role root need not be added.

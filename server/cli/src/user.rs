@@ -107,6 +107,9 @@ pub struct FirstPassword {
 
 pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Failure> {
     let server = &Server::reach(&command.connection).await?;
+    let done = |sentence: String, user: String, role: String| {
+        server.done(&sentence, &json!({"user": user, "role": role}))
+    };
     match command.arguments.action {
         UserCommand::Add { name, password } => {
             if name.starts_with(PERSON_PREFIX) && !password.no_password {
@@ -139,10 +142,10 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Fail
             };
             let created = server.call(Admin::create_service_identity, request).await?;
             let (user, role) = (created.user, created.role);
-            server.done(
-                &format!("User {user} created with role {role}: it may register {service} and discover all services"),
-                &json!({"user": user, "role": role}),
-            )
+            let sentence = format!(
+                "User {user} created with role {role}: it may register {service} and discover all services"
+            );
+            done(sentence, user, role)
         }
         UserCommand::Get { name, detail } => get(server, name, detail).await,
         UserCommand::List => {
@@ -172,10 +175,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Fail
                 role: role.clone(),
             };
             server.call(Admin::user_grant_role, request).await?;
-            server.done(
-                &format!("Role {role} is granted to user {name}"),
-                &json!({"user": name, "role": role}),
-            )
+            done(format!("Role {role} is granted to user {name}"), name, role)
         }
         UserCommand::RevokeRole(Membership { name, role }) => {
             let request = AuthUserRevokeRoleRequest {
@@ -192,9 +192,10 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Fail
                     "the user still has the role through a group; see 'quorate user get' and 'quorate sso list'",
                 );
             }
-            server.done(
-                &format!("Role {role} is revoked from user {name}"),
-                &json!({"user": name, "role": role}),
+            done(
+                format!("Role {role} is revoked from user {name}"),
+                name,
+                role,
             )
         }
     }
@@ -240,11 +241,8 @@ async fn get(server: &Server, name: String, detail: bool) -> Result<(), Failure>
 async fn external(server: &Server, name: &str) -> Result<ExternalUser, Failure> {
     let user = name.to_owned();
     let reading = async {
-        match server
-            .admin
-            .external_users(ExternalUsersRequest { user })
-            .await
-        {
+        let request = ExternalUsersRequest { user };
+        match server.admin.external_users(request).await {
             Err(error) if error.code() == ErrorCode::Unimplemented => Ok(None),
             other => other.map(|mut found| found.users.pop()),
         }

@@ -1,6 +1,6 @@
 //! `quorate why`: shows an instance's state and history.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Args;
 use quorate_proto::convert;
@@ -9,6 +9,7 @@ use quorate_proto::v1::{
     EdgeNode, FleetEjection, Instance, InstanceEvent, InstanceEventKind, InstanceOwner,
     InstanceStatus, InstanceStory, ListEdgesRequest, ProbeFailure, RemovalReason, Signature,
 };
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::instance_event;
 use quorate_server_base::links::state::{LinkState, Links};
@@ -81,8 +82,7 @@ pub(super) async fn run(arguments: WhyArguments) -> Result<(), Failure> {
             format!("instance {:?} not found; {but}", arguments.id),
         ));
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.map_or(0, |now| now.as_millis() as u64);
+    let now = now_ms();
     let services = answer.stories.chunk_by(|a, b| a.service == b.service);
     let (edges, links) = tokio::join!(
         Box::pin(owning_edges(&connection, &answer.stories)),

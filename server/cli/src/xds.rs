@@ -38,13 +38,8 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(
-    With {
-        arguments,
-        connection,
-    }: With<Required<Action>>,
-) -> Result<(), Failure> {
-    let Action::Status { service } = arguments.action;
+pub(super) async fn run(command: With<Required<Action>>) -> Result<(), Failure> {
+    let (connection, Action::Status { service }) = (command.connection, command.arguments.action);
     let mut parameters = url::form_urlencoded::Serializer::new(String::new());
     if let Some(name) = service {
         let key = service_key(&connection, &name)?;

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
+use quorate_server_base::authority::hex;
 use quorate_server_base::failure::Failure;
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
@@ -87,12 +88,7 @@ impl DataDir {
     /// # Errors
     /// The disk's.
     pub fn clear_rejection(&self) -> Result<(), Failure> {
-        match fs::remove_file(self.path.join(REJECTED)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed
-                .and_then(|()| sync(&self.path))
-                .map_err(|error| io_failure(&self.path, "remove the REJECTED file", &error)),
-        }
+        self.remove_marker(REJECTED)
     }
 
     fn rejection(&self, why: &str) -> Failure {
@@ -116,8 +112,7 @@ pub(super) fn read_marks(directory: &Path) -> Marks {
 
 /// A flipped bit in a mark would otherwise stop the healthy member that it describes.
 fn checksum(json: &str) -> String {
-    let digest = Sha1::digest(json);
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex(&Sha1::digest(json))
 }
 
 fn decode(saved: &[u8]) -> Option<Marks> {

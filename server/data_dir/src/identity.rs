@@ -6,9 +6,10 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use quorate_raft::Member;
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::replacement::replace;
 use quorate_server_base::version;
 use serde::{Deserialize, Serialize};
@@ -271,12 +272,6 @@ impl Identity {
         });
         Origin::Together(members.collect())
     }
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_millis() as u64)
 }
 
 /// Random enough to be unique: the standard hasher's keys come from the operating system.

@@ -130,13 +130,18 @@ impl DataDir {
     /// # Errors
     /// The disk's.
     pub fn mark_started(&self) -> Result<(), Failure> {
-        let removed = match fs::remove_file(self.path.join(NEW)) {
+        self.remove_marker(NEW)
+    }
+
+    /// Durably removes a marker file, if it is there.
+    fn remove_marker(&self, name: &str) -> Result<(), Failure> {
+        let removed = match fs::remove_file(self.path.join(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             removed => removed,
         };
         removed
             .and_then(|()| sync(&self.path))
-            .map_err(|error| io_failure(&self.path, "remove the NEW file", &error))
+            .map_err(|error| io_failure(&self.path, &format!("remove the {name} file"), &error))
     }
 
     /// Checks that a running member's files are still those at its path. Blocks for the disk.
@@ -237,10 +242,7 @@ impl DataDir {
     /// The disk's.
     pub fn create_private_parts(&self) -> io::Result<()> {
         for part in [self.wal(), self.store()] {
-            fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(&part)?;
+            create_private(&part)?;
             if part.metadata()?.mode() & 0o007 != 0 {
                 fs::set_permissions(&part, fs::Permissions::from_mode(0o700)).map_err(|error| {
                     let why = format!(
@@ -268,6 +270,12 @@ impl DataDir {
 fn create_marker(path: &Path, name: &str) -> io::Result<()> {
     File::create(path.join(name))?.sync_all()?;
     sync(path)
+}
+
+/// Creates a directory and its missing parents, for their owner alone.
+fn create_private(path: &Path) -> io::Result<()> {
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true).mode(0o700).create(path)
 }
 
 fn sync(directory: &Path) -> io::Result<()> {

@@ -2,13 +2,13 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt as _, OpenOptionsExt};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use quorate_server_base::failure::Failure;
 use rustix::fs::{FlockOperation, flock};
 
-use super::{io_failure, rejected};
+use super::{create_private, io_failure, rejected};
 
 pub(super) const FILE: &str = "LOCK";
 
@@ -24,17 +24,8 @@ impl Lock {
     /// Locks a directory, and creates it if necessary: for its owner only, since it holds everyone's values.
     pub(super) fn acquire(path: &Path) -> Result<Self, Failure> {
         let created = (!path.exists()).then(|| path.to_owned());
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(path)
-            .map_err(|error| io_failure(path, "create the directory", &error))?;
-        let file = lock(path).map_err(|error| match error {
-            Locked::By(holder) => rejected(path, format!(
-                "in use by {holder}; stop that process, or choose another directory with --data-dir"
-            )),
-            Locked::Failed(error) => io_failure(path, "lock the directory", &error),
-        })?;
+        create_private(path).map_err(|error| io_failure(path, "create the directory", &error))?;
+        let file = lock(path)?;
         Ok(Self { file, created })
     }
 
@@ -61,13 +52,8 @@ impl Drop for Lock {
     }
 }
 
-enum Locked {
-    /// Another process holds the lock. The text describes that process.
-    By(String),
-    Failed(io::Error),
-}
-
-fn lock(path: &Path) -> Result<File, Locked> {
+fn lock(path: &Path) -> Result<File, Failure> {
+    let failed = |error| io_failure(path, "lock the directory", &error);
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -75,23 +61,27 @@ fn lock(path: &Path) -> Result<File, Locked> {
         .truncate(false)
         .mode(0o600)
         .open(path.join(FILE))
-        .map_err(Locked::Failed)?;
+        .map_err(failed)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
         Err(rustix::io::Errno::WOULDBLOCK) => {
             let mut holder = String::new();
             let read = Read::by_ref(&mut file).take(32).read_to_string(&mut holder);
-            return Err(Locked::By(match (read, holder.trim()) {
+            let holder = match (read, holder.trim()) {
                 (Ok(_), pid) if !pid.is_empty() => format!("process {pid}"),
                 _ => "another process".to_owned(),
-            }));
+            };
+            let why = format!(
+                "in use by {holder}; stop that process, or choose another directory with --data-dir"
+            );
+            return Err(rejected(path, why));
         }
-        Err(error) => return Err(Locked::Failed(error.into())),
+        Err(error) => return Err(failed(error.into())),
     }
     // For the message above only: the lock itself is the kernel's.
     let noted = file
         .set_len(0)
         .and_then(|()| writeln!(file, "{}", std::process::id()));
-    noted.map_err(Locked::Failed)?;
+    noted.map_err(failed)?;
     Ok(file)
 }

@@ -1,6 +1,6 @@
 //! The files of `--auto-repair`: a spare identity with the other members' addresses, and the data that was set aside.
 
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -11,8 +11,8 @@ use super::history::{Marks, REJECTED, read_marks};
 use super::lock::Lock;
 use super::renewal::begin_as;
 use super::{
-    DataDir, Identity, REMOVED, STORE, WAL, create_marker, entries, identity, io_failure, rejected,
-    sync,
+    DataDir, Identity, REMOVED, STORE, WAL, create_marker, create_private, entries, identity,
+    io_failure, rejected, sync,
 };
 
 pub(super) const SPARE: &str = "IDENTITY.spare";
@@ -135,9 +135,6 @@ fn only_entry(parent: &Path, name: &str) -> io::Result<PathBuf> {
         }
     }
     let path = parent.join(name);
-    fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&path)?;
+    create_private(&path)?;
     Ok(path)
 }

@@ -3,13 +3,13 @@
 //! The link records where the log is, so a start without the flag cannot lose it. The subdirectory leaves etcd's own
 //! files, and those of other members, alone.
 
-use std::os::unix::fs::{DirBuilderExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::{fs, io};
 
 use quorate_server_base::failure::Failure;
 
-use super::{DataDir, entries, sync};
+use super::{DataDir, create_private, entries, sync};
 
 /// Begins the name of a member's subdirectory.
 const PREFIX: &str = "quorate-";
@@ -88,13 +88,12 @@ impl DataDir {
     }
 
     fn link_wal(&self, wanted: &Path, target: &Path) -> io::Result<()> {
-        let mut private = fs::DirBuilder::new();
-        private.recursive(true).mode(0o700).create(wanted)?;
+        create_private(wanted)?;
         let link = self.wal();
         if link.exists() && fs::canonicalize(wanted)?.starts_with(fs::canonicalize(&link)?) {
             return Ok(());
         }
-        private.create(target)?;
+        create_private(target)?;
         let target = fs::canonicalize(target)?;
         // Each directory that may be new.
         target.ancestors().take(3).try_for_each(sync)?;

@@ -12,11 +12,7 @@ fn report(member: &MemberView) -> Option<&BackupReport> {
 impl ClusterView {
     /// The leader's report, if it takes backups.
     pub fn backups(&self) -> Option<&BackupReport> {
-        report(
-            self.members
-                .iter()
-                .find(|member| Some(member.id) == self.leader)?,
-        )
+        self.leader_report()?.backups.as_ref()
     }
 
     /// The findings on the cluster's scheduled backups.

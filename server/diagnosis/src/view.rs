@@ -124,6 +124,12 @@ impl ClusterView {
         newest?.standby_lag_ms.map(Duration::from_millis)
     }
 
+    /// The leader's own report, if it has sent one.
+    pub fn leader_report(&self) -> Option<&MemberReport> {
+        let is_leader = |member: &&MemberView| Some(member.id) == self.leader;
+        self.members.iter().find(is_leader)?.report.as_ref()
+    }
+
     pub(crate) fn voters(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter().filter(|member| !member.is_learner)
     }

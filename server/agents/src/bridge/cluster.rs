@@ -19,7 +19,7 @@ use super::plan::{Entry, Listing, Put, Target};
 use super::registry::{Call, MAX_SERVICES, Part, Registry, Trouble, check_size, read_services};
 
 pub(super) struct Cluster<'a> {
-    bridge: &'a Bridge<'a>,
+    pub(super) bridge: &'a Bridge<'a>,
     server: RefCell<Option<Admin>>,
     /// Counts the connections, so that each starts with another endpoint.
     turn: Cell<usize>,

@@ -11,7 +11,6 @@ use quorate_proto::v1::{self, ConfigVersionState};
 use quorate_server_admin::Admin;
 use quorate_server_cli::failure;
 
-use super::Bridge;
 use super::cluster::Cluster;
 use super::nacos::{Config, Nacos};
 use super::plan::digest;
@@ -22,7 +21,6 @@ use super::report::{Finding, Kind};
 type State = (u64, String);
 
 struct Configs<'a> {
-    bridge: &'a Bridge<'a>,
     cluster: &'a Cluster<'a>,
     nacos: &'a Nacos,
 }
@@ -32,19 +30,11 @@ fn unavailable(error: quorate::Error) -> Trouble {
 }
 
 /// Returns the differences that remain.
-pub(super) async fn copy(
-    bridge: &Bridge<'_>,
-    cluster: &Cluster<'_>,
-    nacos: &Nacos,
-) -> Result<Vec<Finding>, Trouble> {
+pub(super) async fn copy(cluster: &Cluster<'_>, nacos: &Nacos) -> Result<Vec<Finding>, Trouble> {
+    let (bridge, this) = (cluster.bridge, Configs { cluster, nacos });
     let (configs, prefix) = (nacos.configs().await?, bridge.configs_prefix());
-    let stored = Box::pin(
-        bridge
-            .context
-            .client
-            .range(RangeOptions::prefix(prefix.clone())),
-    )
-    .await;
+    let range = RangeOptions::prefix(prefix.clone());
+    let stored = Box::pin(bridge.context.client.range(range)).await;
     let stored = stored.map_err(unavailable)?.kvs;
     let mut last_equal = BTreeMap::<String, State>::from_iter(stored.iter().filter_map(|one| {
         let name = str::from_utf8(&one.key).ok()?.strip_prefix(&prefix)?;
@@ -60,20 +50,11 @@ pub(super) async fn copy(
     let versions = documents.filter_map(|one| Some((one.key?.name, number(one.current.as_ref()))));
     let versions = BTreeMap::from_iter(versions);
 
-    let (this, mut findings) = (
-        Configs {
-            bridge,
-            cluster,
-            nacos,
-        },
-        Vec::new(),
-    );
+    let mut findings = Vec::new();
     for config in &configs {
         let name = config.name();
-        let (version, last) = (
-            versions.get(&name).copied().unwrap_or(0),
-            last_equal.remove(&name),
-        );
+        let version = versions.get(&name).copied().unwrap_or(0);
+        let last = last_equal.remove(&name);
         let (kind, detail) = match Box::pin(this.copy(config, version, last)).await {
             Ok(None) => continue,
             Ok(Some(Kind::ConfigEdited)) => (
@@ -129,13 +110,10 @@ impl Configs<'_> {
             (true, true) => return Ok(Some(Kind::ConfigConflict)),
         };
         let state = serde_json::to_vec(&(version, hash)).unwrap_or_default();
-        let (client, key) = (
-            &self.bridge.context.client,
-            self.bridge.configs_prefix() + &name,
-        );
-        Box::pin(client.put(key, state))
-            .await
-            .map_err(unavailable)?;
+        let bridge = self.cluster.bridge;
+        let key = bridge.configs_prefix() + &name;
+        let stored = Box::pin(bridge.context.client.put(key, state)).await;
+        stored.map_err(unavailable)?;
         Ok(None)
     }
 
@@ -170,7 +148,7 @@ impl Configs<'_> {
         let request = v1::PublishConfigRequest {
             documents: vec![document],
             signature: Some(v1::Signature {
-                by: self.bridge.origin.clone(),
+                by: self.cluster.bridge.origin.clone(),
                 why: "copied from Nacos".to_owned(),
                 ..Default::default()
             }),

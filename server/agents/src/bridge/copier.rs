@@ -202,7 +202,7 @@ impl<'a> Copier<'a> {
             }
         }
         if !self.arguments.no_config {
-            let copied = Box::pin(configs::copy(self.bridge, &self.cluster, nacos)).await;
+            let copied = Box::pin(configs::copy(&self.cluster, nacos)).await;
             findings.extend(copied.unwrap_or_else(|trouble| vec![Finding::problem(trouble)]));
         }
         findings

@@ -22,36 +22,27 @@ pub(super) async fn serve(
 
 fn metrics(report: Option<&Report>) -> Registry {
     let mut registry = Registry::with_prefix("quorate_bridge");
+    let flag = |is_set: bool| ConstGauge::<i64>::new(is_set.into());
     let help = "Whether this process works and has compared the registries";
-    registry.register(
-        "active",
-        help,
-        ConstGauge::<i64>::new(report.is_some().into()),
-    );
+    registry.register("active", help, flag(report.is_some()));
     let Some(report) = report else {
         return registry;
     };
     let help = "Whether the old registry can be turned off";
-    registry.register("safe", help, ConstGauge::<i64>::new(report.safe.into()));
+    registry.register("safe", help, flag(report.safe));
 
     let copies = [
         ("quorate", report.copies_in_quorate),
         ("old", report.copies_in_old),
     ];
-    registry.register(
-        "copies",
-        "Copies of instances in a registry",
-        gauges("side", copies),
-    );
+    let help = "Copies of instances in a registry";
+    registry.register("copies", help, gauges("side", copies));
     // A series for problems exists before the first one, so that an alert can compare it with 0.
     let counts = [(&Kind::Problem, &0)].into_iter().chain(&report.counts);
     let counts =
         counts.map(|(kind, count)| (json!(kind).as_str().unwrap_or_default().to_owned(), *count));
-    registry.register(
-        "findings",
-        "Findings of 'quorate bridge status'",
-        gauges("kind", counts),
-    );
+    let help = "Findings of 'quorate bridge status'";
+    registry.register("findings", help, gauges("kind", counts));
     registry
 }
 

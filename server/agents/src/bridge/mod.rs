@@ -122,9 +122,7 @@ async fn remove(context: &Context, arguments: &RemoveArguments) -> Ending {
     let urls = arguments.urls.as_ref();
     let old = urls.map(|urls| arguments.old.open(&bridge, urls));
     let old = old.transpose()?;
-    let is_known = Box::pin(bridge.check_name())
-        .await
-        .map_err(|error| failure(&error))?;
+    let is_known = context.call(Box::pin(bridge.check_name())).await?;
     if !is_known {
         warn(format_args!(
             "no bridge named {} has run here since its last removal; check --name and --namespace",
@@ -149,9 +147,7 @@ async fn remove(context: &Context, arguments: &RemoveArguments) -> Ending {
     };
     let deleted = Box::pin(context.client.delete_prefix(bridge.configs_prefix())).await;
     deleted.map_err(|error| failure(&error))?;
-    Box::pin(bridge.release_name())
-        .await
-        .map_err(|error| failure(&error))?;
+    context.call(Box::pin(bridge.release_name())).await?;
     let mut text = format!("removed {here} copies from Quorate");
     if old.is_some() {
         text += &format!(", and {there} from {}", arguments.old.kind.title());

@@ -131,15 +131,12 @@ impl<'a> Side<'a> {
                 .await
                 .map_err(|trouble| findings.push(Finding::problem(trouble)));
             for ((copy, _, goal), result) in due.into_iter().zip(results.unwrap_or_default()) {
-                let (at, rejection) = (Instant::now(), result.err().map(|why| why.to_string()));
-                attempts.insert(
-                    copy.key(),
-                    Attempt {
-                        goal,
-                        at,
-                        rejection,
-                    },
-                );
+                let attempt = Attempt {
+                    goal,
+                    at: Instant::now(),
+                    rejection: result.err().map(|why| why.to_string()),
+                };
+                attempts.insert(copy.key(), attempt);
             }
         }
         for &(copy, put) in steps.iter().flatten() {

@@ -30,24 +30,12 @@ Examples:
   quorate envoy sidecar --service shop --port 8080 --upstream orders=9001 -- ./shop
       Run ./shop behind a sidecar; it calls the service 'orders' at 127.0.0.1:9001";
 
-pub(super) async fn run(
-    With {
-        arguments,
-        connection,
-    }: With<EnvoyArguments>,
-) -> Ending {
-    match arguments.action {
-        Action::Gateway(arguments) => gateway::run(&connection, *arguments).await,
+pub(super) async fn run(with: With<EnvoyArguments>) -> Ending {
+    match with.arguments.action {
+        Action::Gateway(arguments) => gateway::run(&with.connection, *arguments).await,
         Action::Sidecar(arguments) => {
-            let arguments = *arguments;
-            Box::pin(
-                With {
-                    arguments,
-                    connection,
-                }
-                .run_configured(quorate::Builder::for_sidecar, sidecar::run),
-            )
-            .await
+            let with = With::new(*arguments, with.connection);
+            Box::pin(with.run_configured(quorate::Builder::for_sidecar, sidecar::run)).await
         }
     }
 }

@@ -27,8 +27,6 @@ pub(super) struct Plan {
     pub(super) deleted: Vec<Bytes>,
     /// Keys that only the standby has changed. It cannot take them back, because its revisions only grow.
     conflicts: Vec<Bytes>,
-    /// Whether the standby has keys, and none of them was ever the source's.
-    is_unrelated: bool,
 }
 
 /// The two sides, and the standby's revision.
@@ -90,9 +88,6 @@ impl Comparison<'_> {
     /// Plans a copy of the source at `revision`. It holds the names of all changed keys in memory.
     pub(super) async fn plan(self, revision: i64) -> Result<Plan, Stop> {
         let plan = self.compare(revision).await?;
-        if self.origin == Origin::Unknown && plan.is_unrelated {
-            return Err(Stop::other_data());
-        }
         match plan.conflicts.first() {
             Some(key) => Err(keys::differs(key)),
             None => Ok(plan),
@@ -102,9 +97,6 @@ impl Comparison<'_> {
     /// Writes each conflicting key again in the source, unchanged. Its new revision makes a copy include it.
     pub(super) async fn resolve_conflicts(self, revision: i64) -> Result<(), Stop> {
         let plan = self.compare(revision).await?;
-        if self.origin == Origin::Unknown && plan.is_unrelated {
-            return Err(Stop::other_data());
-        }
         warn(format_args!(
             "discarding the destination's own writes: writing {} again in the source",
             counted(plan.conflicts.len(), "key")
@@ -145,13 +137,16 @@ impl Comparison<'_> {
                 _ => conflicts.push(name()),
             }
         }
+        // The destination has keys, and none of them was created as in the source.
+        if self.origin == Origin::Unknown && has_keys && !shares_a_key {
+            return Err(Stop::other_data());
+        }
         changed.sort_unstable();
         Ok(Plan {
             revision,
             changed,
             deleted,
             conflicts,
-            is_unrelated: has_keys && !shares_a_key,
         })
     }
 

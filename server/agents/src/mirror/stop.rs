@@ -7,16 +7,21 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use quorate_store::EtcdError;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(super) enum Stop {
     /// The history that was to be read is gone, or has a gap.
+    #[error("a compaction overtook the read")]
     Compacted,
     /// No endpoint of a side responds.
+    #[error("{0}")]
     Unreachable(String),
     /// A server rejects the size of a request or its response.
+    #[error("{0}")]
     TooLarge(String),
     /// A failure that may pass.
+    #[error("{0}")]
     Retry(String),
+    #[error("{0}")]
     Fatal(Failure),
 }
 
@@ -121,15 +126,5 @@ impl Stop {
 impl From<Failure> for Stop {
     fn from(failure: Failure) -> Self {
         Self::Fatal(failure)
-    }
-}
-
-impl fmt::Display for Stop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Compacted => f.write_str("a compaction overtook the read"),
-            Self::Unreachable(why) | Self::TooLarge(why) | Self::Retry(why) => f.write_str(why),
-            Self::Fatal(failure) => failure.fmt(f),
-        }
     }
 }

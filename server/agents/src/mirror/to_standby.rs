@@ -328,10 +328,8 @@ impl Session<'_> {
 
     /// Stores the lag in the standby, where it keeps growing if this process ends.
     async fn report(&self) -> Result<(), Stop> {
-        (self
-            .mirror
-            .source_revision(self.source, self.position.get()))
-        .await?;
+        let position = self.position.get();
+        self.mirror.source_revision(self.source, position).await?;
         let report = Some(self.mirror.lag.report());
         self.write(MirrorBatch {
             report,

@@ -1,10 +1,10 @@
 //! The credentials for requests to the API server. No error quotes a secret.
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use http::HeaderValue;
 use quorate_http::basic;
+use quorate_server_base::clock::now_ms;
 use quorate_server_cli::input_file::read_text;
 use quorate_tls::Connector;
 
@@ -81,6 +81,5 @@ fn sensitive(text: String) -> Result<HeaderValue, String> {
 
 /// Whether credentials that expire at this Unix time last for another request.
 pub(super) fn is_fresh(expiry: i64) -> bool {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    expiry > now.unwrap_or_default().as_secs() as i64 + EXPIRY_MARGIN_SECONDS
+    expiry > (now_ms() / 1_000) as i64 + EXPIRY_MARGIN_SECONDS
 }

@@ -77,12 +77,7 @@ pub(super) async fn run(with: With<SyncArguments>) -> Ending {
     match with.arguments.action {
         Source::Members(arguments) => Box::pin(members::run(&arguments, &connection)).await,
         Source::Kubernetes(arguments) => {
-            let arguments = *arguments;
-            Box::pin(sync_endpoints(With {
-                arguments,
-                connection,
-            }))
-            .await
+            Box::pin(sync_endpoints(With::new(*arguments, connection))).await
         }
     }
 }

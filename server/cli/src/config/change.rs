@@ -29,7 +29,7 @@ pub struct Options {
     #[arg(long)]
     dry_run: bool,
     /// Exit with 8 unless the values are still those of this revision, such as a dry run's
-    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    #[arg(long, value_name = "REVISION", value_parser = revision::<i64>)]
     if_revision: Option<i64>,
     #[command(flatten)]
     consent: crate::consent::Consent,

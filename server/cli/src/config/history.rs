@@ -35,7 +35,7 @@ pub struct Options {
     #[arg(long, value_name = "COUNT", default_value = "20", value_parser = limit)]
     limit: usize,
     /// Leave out the revisions before this one, which is faster on a long history
-    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    #[arg(long, value_name = "REVISION", value_parser = revision::<i64>)]
     since: Option<i64>,
     /// Also show the values
     #[arg(long)]

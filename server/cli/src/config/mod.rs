@@ -16,10 +16,9 @@ use clap::{Args, Subcommand};
 use quorate::ErrorCode;
 use quorate::config::{MAX_BYTES, directory, read_prefix};
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_types::input;
 
 use super::input_file::{file_name, read_text};
-use super::{Context, Required, failure};
+use super::{Context, Required, failure, revision};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -63,7 +62,7 @@ pub enum ConfigCommand {
         #[command(flatten)]
         prefix: Prefix,
         /// Export this revision [default: the latest]
-        #[arg(long, value_name = "REVISION", value_parser = revision)]
+        #[arg(long, value_name = "REVISION", value_parser = revision::<i64>)]
         revision: Option<i64>,
         /// Print the values as the JSON that they contain, instead of as strings
         #[arg(long)]
@@ -96,7 +95,7 @@ pub enum ConfigCommand {
         #[command(flatten)]
         prefix: Prefix,
         /// Revision to restore [default: the one before the latest change]
-        #[arg(long, value_name = "REVISION", value_parser = revision)]
+        #[arg(long, value_name = "REVISION", value_parser = revision::<i64>)]
         to: Option<i64>,
         #[command(flatten)]
         options: change::Options,
@@ -108,13 +107,6 @@ pub struct Prefix {
     /// The directory of the keys, such as shop/config
     #[arg(value_parser = directory)]
     prefix: String,
-}
-
-fn revision(text: &str) -> Result<i64, String> {
-    match input::count::<i64>(text) {
-        Ok(0) => Err("revisions start at 1".to_owned()),
-        other => other.map_err(|error| error.to_string()),
-    }
 }
 
 /// Values by their keys, which do not include the prefix.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::Args;
-use futures::future::LocalBoxFuture;
 use quorate_documents::json::{Document, full_name};
 use quorate_documents::state::{candidate, number};
 use quorate_proto::v1::{ChangeConfigRequest, ConfigAction, ConfigPlan, ConfigTarget};
@@ -57,24 +56,20 @@ pub(super) struct Plan {
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     address: Vec<String>,
     /// Shortest time at each step [default: 2m]
-    #[arg(long, value_name = "DURATION", value_parser = time)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::seconds_or_zero)]
     hold: Option<Duration>,
     /// Pause if a step has no verdict this long after its hold [default: 30m]
-    #[arg(long, value_name = "DURATION", value_parser = time)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::seconds_or_zero)]
     max_wait: Option<Duration>,
     /// Calls that the chosen instances need in each step, if their service gets any [default: 100]
     #[arg(long, value_name = "COUNT", value_parser = input::count::<u64>)]
     min_calls: Option<u64>,
     /// Mean latency above which an instance is slow [default: twice that of the others, plus 5ms]
-    #[arg(long, value_name = "DURATION", value_parser = time)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::seconds_or_zero)]
     slow: Option<Duration>,
     /// Stay at the first step until 'resume' or 'promote'
     #[arg(long)]
     paused: bool,
-}
-
-fn time(text: &str) -> Result<Duration, quorate::Error> {
-    input::duration(text, Some(Duration::from_secs(1)))
 }
 
 impl Plan {
@@ -214,51 +209,42 @@ impl From<Delete> for Request {
     }
 }
 
-pub(super) fn act(
-    context: &Context,
-    Request {
-        name,
-        mut waiting,
-        caution,
-        mut wire,
-    }: Request,
-) -> LocalBoxFuture<'_, Result<(), Failure>> {
-    Box::pin(async move {
-        let (key, action) = (name.key(context)?, wire.action());
-        wire.document = Some(key.clone());
-        let warned = match action {
-            ConfigAction::Delete | ConfigAction::Purge => {
-                let mut in_use = caution.survey(context, std::slice::from_ref(&key)).await?;
-                caution.permit(&in_use, false).await?;
-                if action == ConfigAction::Purge && in_use.is_empty() {
-                    let question = format!(
-                        "Delete {} with all its versions, for good?",
-                        full_name(&key)
-                    );
-                    caution.consent.confirm(&question).await?;
-                }
-                in_use.pop().map(|(_, warning)| warning)
+pub(super) async fn act(context: &Context, request: Request) -> Result<(), Failure> {
+    let (mut waiting, caution, mut wire) = (request.waiting, request.caution, request.wire);
+    let (key, action) = (request.name.key(context)?, wire.action());
+    wire.document = Some(key.clone());
+    let warned = match action {
+        ConfigAction::Delete | ConfigAction::Purge => {
+            let mut in_use = caution.survey(context, std::slice::from_ref(&key)).await?;
+            caution.permit(&in_use, false).await?;
+            if action == ConfigAction::Purge && in_use.is_empty() {
+                let question = format!(
+                    "Delete {} with all its versions, for good?",
+                    full_name(&key)
+                );
+                caution.consent.confirm(&question).await?;
             }
-            ConfigAction::Revert if wire.version == 0 => {
-                caution::before_revert(context, &key, &mut wire, caution.consent).await?
-            }
-            _ => None,
-        };
-        waiting.count_listeners(context, &key).await;
-        let mut document = send(context, |server| server.change_config(wire)).await?;
-        let warnings = &mut document.warnings;
-        warnings.retain(|warning| Some(warning) != warned.as_ref());
-        super::print_warnings(&key, warnings);
-        warnings.extend(warned);
-        let state = match action {
-            ConfigAction::Purge => "deleted with its versions".to_owned(),
-            _ => status::summary(&document),
-        };
-        let version = number(candidate(&document).or(document.current.as_ref()));
-        context.printer.step(
-            &[&format!("{}: {state}", full_name(&key))],
-            &json!(Document::from(document)),
-        )?;
-        waiting.wait_for(context, &[(key, version)]).await
-    })
+            in_use.pop().map(|(_, warning)| warning)
+        }
+        ConfigAction::Revert if wire.version == 0 => {
+            caution::before_revert(context, &key, &mut wire, caution.consent).await?
+        }
+        _ => None,
+    };
+    waiting.count_listeners(context, &key).await;
+    let mut document = send(context, |server| server.change_config(wire)).await?;
+    let warnings = &mut document.warnings;
+    warnings.retain(|warning| Some(warning) != warned.as_ref());
+    super::print_warnings(&key, warnings);
+    warnings.extend(warned);
+    let state = match action {
+        ConfigAction::Purge => "deleted with its versions".to_owned(),
+        _ => status::summary(&document),
+    };
+    let version = number(candidate(&document).or(document.current.as_ref()));
+    context.printer.step(
+        &[&format!("{}: {state}", full_name(&key))],
+        &json!(Document::from(document)),
+    )?;
+    waiting.wait_for(context, &[(key, version)]).await
 }

@@ -169,13 +169,8 @@ pub(super) async fn content(
     Ok(version.and_then(|one| one.body).unwrap_or_default().content)
 }
 
-pub(super) async fn pull(
-    context: &Context,
-    Pull {
-        directory,
-        overwrite,
-    }: Pull,
-) -> Result<(), Failure> {
+pub(super) async fn pull(context: &Context, given: Pull) -> Result<(), Failure> {
+    let (directory, overwrite) = (given.directory, given.overwrite);
     let namespace = &context.connection.namespace;
     if namespace == "*" {
         return Err(Failure::new(

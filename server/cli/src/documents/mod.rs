@@ -30,7 +30,7 @@ use quorate_types::input;
 use self::actions::{Action, act};
 pub(crate) use self::read::all_with_drift;
 use super::admin::once_with;
-use super::{Context, failure};
+use super::{Context, failure, positive};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -126,10 +126,8 @@ fn key(name: &str, namespace: &str) -> Result<ServiceKey, Failure> {
 }
 
 fn version(text: &str) -> Result<u64, String> {
-    match input::count::<u64>(input::trim(text).trim_start_matches(['v', 'V'])) {
-        Ok(0) => Err("versions start at 1".to_owned()),
-        other => other.map_err(|error| error.to_string()),
-    }
+    let number = input::trim(text).trim_start_matches(['v', 'V']);
+    positive(number, "versions start at 1")
 }
 
 /// Sends a change only once. A conflict has the exit code of somebody else being first.
@@ -170,49 +168,29 @@ fn print_diff(context: &Context, diff: &str) -> Result<(), Failure> {
 }
 
 pub(super) async fn run(context: &Context, command: Command) -> Result<(), Failure> {
-    let either = |is_set, set, unset| if is_set { set } else { unset };
-    match command {
-        Command::Publish(given) => Box::pin(publish::publish(context, given)).await,
-        Command::Push(given) => Box::pin(directory::push(context, given)).await,
-        Command::Pull(given) => Box::pin(directory::pull(context, given)).await,
-        Command::List => Box::pin(read::list(context)).await,
-        Command::Search(given) => Box::pin(search::search(context, given)).await,
-        Command::Get(given) => Box::pin(read::get(context, given)).await,
-        Command::Versions(name) => Box::pin(read::versions(context, name)).await,
-        Command::Diff(given) => Box::pin(read::diff(context, given)).await,
-        Command::Status(given) => Box::pin(status::status(context, given)).await,
-        Command::Watch(given) => Box::pin(watch::watch(context, given)).await,
-        Command::Approve { action, version } => {
-            act(context, action.to(ConfigAction::Approve).of(Some(version))).await
-        }
-        Command::Discard(action) => act(context, action.to(ConfigAction::Discard)).await,
-        Command::Release(given) => act(context, given.into()).await,
-        Command::Pause(action) => act(context, action.to(ConfigAction::Pause)).await,
-        Command::Resume(awaited) => act(context, awaited.to(ConfigAction::Resume)).await,
-        Command::Promote { awaited, full } => {
-            act(
-                context,
-                awaited.to(either(
-                    full,
-                    ConfigAction::PromoteFull,
-                    ConfigAction::Promote,
-                )),
-            )
-            .await
-        }
-        Command::Abort(action) => act(context, action.to(ConfigAction::Abort)).await,
-        Command::Revert(given) => act(context, given.into()).await,
-        Command::Delete(given) => act(context, given.into()).await,
-        Command::RequireApproval { action, off } => {
-            act(
-                context,
-                action.to(either(
-                    off,
-                    ConfigAction::WaiveApproval,
-                    ConfigAction::RequireApproval,
-                )),
-            )
-            .await
-        }
-    }
+    let request = match command {
+        Command::Publish(given) => return Box::pin(publish::publish(context, given)).await,
+        Command::Push(given) => return Box::pin(directory::push(context, given)).await,
+        Command::Pull(given) => return Box::pin(directory::pull(context, given)).await,
+        Command::List => return Box::pin(read::list(context)).await,
+        Command::Search(given) => return Box::pin(search::search(context, given)).await,
+        Command::Get(given) => return Box::pin(read::get(context, given)).await,
+        Command::Versions(name) => return Box::pin(read::versions(context, name)).await,
+        Command::Diff(given) => return Box::pin(read::diff(context, given)).await,
+        Command::Status(given) => return Box::pin(status::status(context, given)).await,
+        Command::Watch(given) => return Box::pin(watch::watch(context, given)).await,
+        Command::Approve { action, version } => action.to(ConfigAction::Approve).of(Some(version)),
+        Command::Discard(action) => action.to(ConfigAction::Discard),
+        Command::Release(given) => given.into(),
+        Command::Pause(action) => action.to(ConfigAction::Pause),
+        Command::Resume(awaited) => awaited.to(ConfigAction::Resume),
+        Command::Promote { awaited, full } if full => awaited.to(ConfigAction::PromoteFull),
+        Command::Promote { awaited, .. } => awaited.to(ConfigAction::Promote),
+        Command::Abort(action) => action.to(ConfigAction::Abort),
+        Command::Revert(given) => given.into(),
+        Command::Delete(given) => given.into(),
+        Command::RequireApproval { action, off: true } => action.to(ConfigAction::WaiveApproval),
+        Command::RequireApproval { action, .. } => action.to(ConfigAction::RequireApproval),
+    };
+    Box::pin(act(context, request)).await
 }

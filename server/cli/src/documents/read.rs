@@ -140,7 +140,8 @@ pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
         let update = event.update.unwrap_or_default();
         return match is_json {
             true => context.printer.json(&json!({"version": update.version, "content": String::from_utf8_lossy(&update.data)})),
-            false => context.printer.exact(&update.data)};
+            false => context.printer.exact(&update.data),
+        };
     }
     let response = source(context, key, given.version.unwrap_or(0)).await?;
     if is_json {

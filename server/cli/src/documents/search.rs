@@ -6,13 +6,12 @@ use quorate_documents::search::Matches;
 use quorate_proto::v1::{ConfigMatch, SearchConfigsRequest, SearchConfigsResponse};
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_types::input;
 use serde_json::json;
 
 use super::key;
-use crate::Context;
 use crate::admin::query;
 use crate::output::Format;
+use crate::{Context, positive};
 
 #[derive(Args, Debug)]
 pub struct Search {
@@ -30,10 +29,7 @@ pub struct Search {
 }
 
 fn limit(text: &str) -> Result<u32, String> {
-    match input::count::<u32>(text) {
-        Ok(0) => Err("the limit must be at least 1".to_owned()),
-        other => other.map_err(|error| error.to_string()),
-    }
+    positive(text, "the limit must be at least 1")
 }
 
 pub(super) async fn search(context: &Context, given: Search) -> Result<(), Failure> {

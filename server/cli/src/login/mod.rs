@@ -64,21 +64,12 @@ struct Finished {
     ttl_ms: u64,
 }
 
-pub(super) async fn log_in(
-    With {
-        arguments,
-        connection,
-    }: With<LoginArguments>,
-) -> Result<(), Failure> {
+pub(super) async fn log_in(command: With<LoginArguments>) -> Result<(), Failure> {
+    let (arguments, connection) = (command.arguments, command.connection);
     let callback = Callback::listen(arguments.callback_port).await?;
     let redirect_uri = callback.uri(&arguments.callback_host.to_lowercase());
-    let begun: Begun = post(
-        &connection,
-        "login/sso/begin",
-        None,
-        json!({"redirect_uri": redirect_uri}),
-    )
-    .await?;
+    let request = json!({"redirect_uri": redirect_uri});
+    let begun: Begun = post(&connection, "login/sso/begin", None, request).await?;
     // A browser is not given a file or another program's scheme.
     let url = confidential_url(&begun.url)
         .map_err(|why| failed(format!("the provider's address is invalid: {why}")))?;
@@ -96,12 +87,9 @@ pub(super) async fn log_in(
         ))
     })??;
     let grant = json!({"code": code, "verifier": begun.verifier, "redirect_uri": redirect_uri});
-    let Finished {
-        user,
-        token,
-        ttl_ms,
-    } = post(&connection, FINISH, None, grant).await?;
-    saved::save(&connection, token, ttl_ms)?;
+    let finished: Finished = post(&connection, FINISH, None, grant).await?;
+    let (user, ttl_ms) = (finished.user, finished.ttl_ms);
+    saved::save(&connection, finished.token, ttl_ms)?;
     if connection.security.names_a_user() {
         warn("other commands ignore this login while a user or QUORATE_TOKEN is set");
     }

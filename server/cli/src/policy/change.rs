@@ -6,7 +6,7 @@ use clap::Args;
 use quorate::ErrorCode;
 use quorate_policy::Change;
 use quorate_proto::v1::{self, PolicyChangeKind as Kind};
-use quorate_server_admin::Admin;
+use quorate_server_admin::{Admin, Call};
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::policy_json;
 use quorate_server_base::readable::duration;
@@ -50,10 +50,10 @@ pub struct DiffArguments {
     #[arg(value_name = "FILE|SERVICE")]
     subject: String,
     /// The service's older revision [default: the one before --to]
-    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    #[arg(long, value_name = "REVISION", value_parser = revision::<u64>)]
     from: Option<u64>,
     /// The service's newer revision [default: the current one]
-    #[arg(long, value_name = "REVISION", value_parser = revision)]
+    #[arg(long, value_name = "REVISION", value_parser = revision::<u64>)]
     to: Option<u64>,
     /// Exit with 1 if there are differences
     #[arg(long)]
@@ -61,30 +61,15 @@ pub struct DiffArguments {
 }
 
 impl Options {
-    fn split(self) -> (Option<v1::PolicyChangeOptions>, Report) {
-        let options = v1::PolicyChangeOptions {
+    fn wire(&self, dry_run: bool) -> Option<v1::PolicyChangeOptions> {
+        Some(v1::PolicyChangeOptions {
             if_revision: self.if_revision,
-            dry_run: self.dry_run,
+            dry_run,
             preview: true,
             force: self.force,
-            signature: Some(self.signing.into()),
-        };
-        let report = Report {
-            is_dry_run: self.dry_run,
-            consent: self.consent,
-            fails_on_warning: self.fail_on_warning,
-            waiting: self.waiting,
-        };
-        (Some(options), report)
+            signature: Some(self.signing.clone().into()),
+        })
     }
-}
-
-/// The options for confirming a change, reporting it and waiting for it.
-struct Report {
-    is_dry_run: bool,
-    consent: Consent,
-    fails_on_warning: bool,
-    waiting: Waiting,
 }
 
 pub(super) async fn apply(
@@ -117,7 +102,7 @@ pub(super) async fn delete(
 pub(super) async fn rollback(
     connection: &Connection,
     service: v1::ServiceKey,
-    to_revision: u64,
+    to: Option<u64>,
     fail_if_empty: bool,
     mut options: Options,
 ) -> Result<(), Failure> {
@@ -126,7 +111,7 @@ pub(super) async fn rollback(
     let send = |client: Admin, options| {
         client.rollback_policy(v1::RollbackPolicyRequest {
             service: Some(service.clone()),
-            to_revision,
+            to_revision: to.unwrap_or(0),
             options,
             fail_if_empty,
         })
@@ -135,44 +120,35 @@ pub(super) async fn rollback(
 }
 
 /// Makes a change. If a dry run shows that a route with traffic would be empty, that needs consent.
-async fn change<Sent: Future<Output = Result<v1::PolicyChanges, ServiceError>>>(
+async fn change(
     connection: &Connection,
     subject: &str,
     options: Options,
-    send: impl Fn(Admin, Option<v1::PolicyChangeOptions>) -> Sent,
+    send: impl Fn(Admin, Option<v1::PolicyChangeOptions>) -> Call<v1::PolicyChanges>,
 ) -> Result<(), Failure> {
-    let (options, report) = options.split();
     let client = reach_channel(connection).await?;
-    if !report.is_dry_run && !report.consent.yes {
-        let dry_run = options.clone().map(|options| v1::PolicyChangeOptions {
-            dry_run: true,
-            ..options
-        });
+    if !options.dry_run && !options.consent.yes {
         // The change reports its own errors, and must not depend on an estimate.
-        let planned =
-            tokio::time::timeout(connection.request_timeout, send(client.clone(), dry_run)).await;
-        let previews = planned
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_default()
-            .previews;
-        for preview in &previews {
+        let planning = send(client.clone(), options.wire(true));
+        let planned = tokio::time::timeout(connection.request_timeout, planning).await;
+        let planned = planned.ok().and_then(Result::ok).unwrap_or_default();
+        let mut empties_a_route = false;
+        for preview in &planned.previews {
+            let name = name(preview.service.as_ref());
             for route in &preview.emptied_routes {
                 warn(format!(
-                    "route {route} of {} has traffic and would be empty",
-                    name(preview.service.as_ref())
+                    "route {route} of {name} has traffic and would be empty"
                 ));
+                empties_a_route = true;
             }
         }
-        if previews
-            .iter()
-            .any(|preview| !preview.emptied_routes.is_empty())
-        {
-            report.consent.require().await?;
+        if empties_a_route {
+            options.consent.require().await?;
         }
     }
-    let outcome = outcome(connection, subject, send(client, options)).await?;
-    report.show(connection, &outcome).await
+    let sent = send(client, options.wire(options.dry_run));
+    let outcome = outcome(connection, subject, sent).await?;
+    options.show(connection, &outcome).await
 }
 
 pub(super) async fn diff(connection: &Connection, arguments: DiffArguments) -> Ending {
@@ -225,15 +201,13 @@ async fn compare_revisions(
     let mut numbers = kept.iter().map(|one| one.revision);
     let to = arguments.to.or(numbers.clone().next()).unwrap_or(0);
     let from = arguments.from.or(numbers.find(|number| *number < to));
-    let after = read::fetch(connection, &service, to)
-        .await?
-        .document
-        .unwrap_or_default();
+    let document = async |revision| {
+        let found = read::fetch(connection, &service, revision).await;
+        found.map(|found| found.document.unwrap_or_default())
+    };
+    let after = document(to).await?;
     let before = match from {
-        Some(from) => read::fetch(connection, &service, from)
-            .await?
-            .document
-            .unwrap_or_default(),
+        Some(from) => document(from).await?,
         None => v1::PolicyRevision::default(),
     };
     let kind = match (&*before.text, &*after.text) {
@@ -287,7 +261,7 @@ async fn outcome(
     }
 }
 
-impl Report {
+impl Options {
     async fn show(
         self,
         connection: &Connection,
@@ -299,7 +273,7 @@ impl Report {
                 print(connection, &self.describe(change))?;
             }
             for preview in &outcome.previews {
-                if self.is_dry_run {
+                if self.dry_run {
                     print_preview(connection, preview)?;
                 } else {
                     let name = name(preview.service.as_ref());
@@ -329,7 +303,7 @@ impl Report {
         }
         let previews = outcome.previews.iter().map(|one| one.warnings.len());
         let warnings = outcome.warnings.len() + previews.sum::<usize>();
-        if self.fails_on_warning && warnings > 0 {
+        if self.fail_on_warning && warnings > 0 {
             let why = format!("warnings of the dry run: {warnings}; nothing was changed");
             return Err(Failure::new(Exit::Failed, why));
         }
@@ -337,19 +311,16 @@ impl Report {
     }
 
     fn describe(&self, change: &v1::PolicyChange) -> String {
-        let (name, kind) = (
-            name(change.service.as_ref()),
-            policy_json::kind_name(change.kind()),
-        );
+        let name = name(change.service.as_ref());
+        let (kind, revision) = (policy_json::kind_name(change.kind()), change.revision);
         match change.kind() {
-            Kind::Unchanged => format!("{name}: unchanged (revision {})", change.revision),
-            _ if self.is_dry_run => format!("{name}: would be {kind}{}", field_lines(change)),
+            Kind::Unchanged => format!("{name}: unchanged (revision {revision})"),
+            _ if self.dry_run => format!("{name}: would be {kind}{}", field_lines(change)),
             Kind::Updated => format!(
-                "{name}: {kind} (revision {}){}",
-                change.revision,
+                "{name}: {kind} (revision {revision}){}",
                 field_lines(change)
             ),
-            _ => format!("{name}: {kind} (revision {})", change.revision),
+            _ => format!("{name}: {kind} (revision {revision})"),
         }
     }
 }

@@ -16,11 +16,10 @@ use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_catalog::policies::file::MAX_FILE_BYTES;
 use quorate_server_catalog::policies::{key_of, scope_of};
-use quorate_types::input;
 
 use super::input_file::{file_name, read_text};
 use super::output::Printer;
-use super::{Connection, Ending, Group, failure};
+use super::{Connection, Ending, Group, failure, revision};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -50,7 +49,7 @@ pub enum PolicyCommand {
         /// The service, or NAMESPACE/*
         service: String,
         /// Print this revision instead of the current one
-        #[arg(long, value_name = "REVISION", value_parser = revision)]
+        #[arg(long, value_name = "REVISION", value_parser = revision::<u64>)]
         revision: Option<u64>,
         /// Print what clients receive: JSON, with the namespace's defaults and a rollout's split
         #[arg(long, conflicts_with = "revision")]
@@ -70,7 +69,7 @@ pub enum PolicyCommand {
         /// The service, or NAMESPACE/*
         service: String,
         /// Revision to restore [default: the newest one with other settings]
-        #[arg(long, value_name = "REVISION", value_parser = revision)]
+        #[arg(long, value_name = "REVISION", value_parser = revision::<u64>)]
         to: Option<u64>,
         /// Fail instead of asking if a route that has traffic would be empty
         #[arg(long)]
@@ -122,16 +121,7 @@ pub(super) async fn run(Group { action, connection }: Group<PolicyCommand>) -> E
             to,
             fail_if_empty,
             options,
-        } => {
-            change::rollback(
-                connection,
-                key(service)?,
-                to.unwrap_or(0),
-                fail_if_empty,
-                options,
-            )
-            .await
-        }
+        } => change::rollback(connection, key(service)?, to, fail_if_empty, options).await,
         PolicyCommand::Delete { service, options } => {
             change::delete(connection, key(service)?, options).await
         }
@@ -146,13 +136,6 @@ pub(super) async fn run(Group { action, connection }: Group<PolicyCommand>) -> E
         }
     }?;
     Ok(0.into())
-}
-
-fn revision(text: &str) -> Result<u64, String> {
-    match input::count::<u64>(text) {
-        Ok(0) => Err("revisions start at 1".to_owned()),
-        other => other.map_err(|error| error.to_string()),
-    }
 }
 
 fn scope(connection: &Connection, name: &str) -> Result<Scope, Failure> {

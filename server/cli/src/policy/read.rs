@@ -94,12 +94,12 @@ pub(super) async fn get(
     let printer = Printer::new(connection.output);
     match &found.document {
         _ if printer.format() == Format::Json => {
-            printer.json(&json!(policy_json::policy(&service, &found)))?
+            printer.json(&json!(policy_json::policy(&service, &found)))
         }
-        _ if effective => print(
-            connection,
-            &format!("{:#}", policy_json::parsed(&found.effective)),
-        )?,
+        _ if effective => {
+            let effective = policy_json::parsed(&found.effective);
+            print(connection, &format!("{effective:#}"))
+        }
         Some(document) if !document.deleted => {
             print(connection, &document.text)?;
             if let Some(split) = &document.split {
@@ -108,21 +108,19 @@ pub(super) async fn get(
                     split_text(split)
                 ));
             }
+            Ok(())
         }
         Some(_) => {
-            return Err(Failure::new(
-                Exit::NotFound,
-                format!("revision {revision} is the deletion of {name}"),
-            ));
+            let why = format!("revision {revision} is the deletion of {name}");
+            Err(Failure::new(Exit::NotFound, why))
         }
         None => {
             let why = format!(
                 "{name} has no document of its own; --effective shows the defaults that apply to it"
             );
-            return Err(Failure::new(Exit::NotFound, why));
+            Err(Failure::new(Exit::NotFound, why))
         }
     }
-    Ok(())
 }
 
 pub(super) async fn list(connection: &Connection) -> Result<(), Failure> {

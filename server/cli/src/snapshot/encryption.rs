@@ -16,7 +16,7 @@ use super::{io_failure, work};
 
 const MAX_IDENTITY_BYTES: usize = 1 << 20;
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct IdentityFlag {
     /// File from age-keygen with the private key of encrypted backups, or - for stdin. Can be repeated
     #[arg(long, short, value_name = "FILE")]

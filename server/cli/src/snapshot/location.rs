@@ -12,7 +12,7 @@ use super::work;
 use crate::output::{Field, Output, Printer};
 use crate::progress;
 
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Copy, Debug, Default)]
 pub(super) struct ClusterFlag {
     /// ID of the cluster whose backups to use, in hexadecimal, if the location has those of several
     #[arg(long, value_name = "ID", value_parser = parse_id)]

@@ -92,7 +92,7 @@ enum FileFormat {
     Etcd,
 }
 
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Copy, Debug, Default)]
 struct HashFlag {
     /// Accept an etcd database without a valid hash at its end, such as a copy of member/snap/db. Damaged values
     /// then go unnoticed

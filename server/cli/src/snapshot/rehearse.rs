@@ -28,7 +28,7 @@ pub(super) async fn rehearse(
 ) -> Result<(), Failure> {
     let scratch = encryption::scratch(arguments.scratch_dir.as_deref())?;
     let (output, began) = (arguments.output, Instant::now());
-    let arguments = RestoreArguments::single(arguments.source, scratch.path().join("data"), output);
+    let arguments = RestoreArguments::single(arguments.source, scratch.path().join("data"));
     let (summary, reached) = restore(arguments, cancellation).await?;
     tell(output, &summary, reached, Some(began.elapsed()))
 }

@@ -85,20 +85,18 @@ pub(super) async fn snapshot(
         "give an earlier backup instead of the location, with your target or --to-revision {last_revision}: without a target, \
          the restore loses all changes after that backup"
     );
-    let (backup, logs, start) = files(location, &plan, max_index, max_revision)
-        .await
-        .map_err(|error| unusable(&error, &earlier))?;
+    let unusable_backup = |error| unusable(&error, &earlier);
+    let chosen = files(location, &plan, max_index, max_revision).await;
+    let (backup, logs, start) = chosen.map_err(unusable_backup)?;
     let bytes = AtomicU64::new(0);
     let fetching = location.destination.fetch(&backup, scratch, |done| {
         bytes.store(done, Ordering::Relaxed)
     });
     let downloading = || format!("downloading: {}", size(bytes.load(Ordering::Relaxed)));
-    let file = progress::during(downloading, Box::pin(fetching))
-        .await
-        .map_err(|error| unusable(&error, &earlier))?;
-    let file = encryption::decrypted(&file, &location.identities, scratch)
-        .await
-        .map_err(|error| unusable(&error, &earlier))?;
+    let fetched = progress::during(downloading, Box::pin(fetching)).await;
+    let file = fetched.map_err(unusable_backup)?;
+    let plain = encryption::decrypted(&file, &location.identities, scratch).await;
+    let file = plain.map_err(unusable_backup)?;
     let reached = Reached {
         backup,
         index: backup.index,
@@ -117,9 +115,8 @@ pub(super) async fn snapshot(
         max_index,
         has_ended: false,
     };
-    let Replaying {
-        replay, reached, ..
-    } = Box::pin(replaying.run(location, &logs, max_revision)).await?;
+    let replayed = Box::pin(replaying.run(location, &logs, max_revision)).await?;
+    let (replay, reached) = (replayed.replay, replayed.reached);
     if matches!(plan.stop, Stop::Revision(_)) && reached.revision != max_revision {
         let message = format!(
             "revision {max_revision} was skipped, or is inside one write of a standby's mirror; the nearest before it is {}",

@@ -32,7 +32,7 @@ use super::{HashFlag, INTACT_COPY, failure, io_failure, unusable};
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
 const MAX_BUMP: f64 = 1e15;
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub(super) struct Source {
     /// Snapshot file, of Quorate or of etcd 3.4 to 3.7; or the directory or s3://BUCKET/PREFIX of scheduled backups, or
     /// one backup in it. S3 takes its credentials, region and endpoint from the AWS_ variables
@@ -45,7 +45,7 @@ pub(super) struct Source {
     identity: IdentityFlag,
 }
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 pub struct RestoreArguments {
     #[command(flatten)]
     source: Source,
@@ -111,23 +111,11 @@ fn parse_bump(text: &str) -> Result<i64, String> {
 
 impl RestoreArguments {
     /// For a cluster of one, with no other option.
-    pub(super) fn single(source: Source, data_dir: PathBuf, output: Output) -> Self {
+    pub(super) fn single(source: Source, data_dir: PathBuf) -> Self {
         Self {
             source,
             data_dir,
-            name: None,
-            initial_cluster: None,
-            initial_cluster_token: None,
-            advertise_peer: None,
-            bump_revision: None,
-            mark_compacted: false,
-            standby: false,
-            staging: StagingFlags::default(),
-            bootstrap: BootstrapFlags::default(),
-            hash: HashFlag {
-                skip_hash_check: false,
-            },
-            output,
+            ..Self::default()
         }
     }
 
@@ -143,11 +131,8 @@ pub(super) async fn restore(
 ) -> Result<(SnapshotSummary, Option<Reached>), Failure> {
     data_dir::restore::require_empty(&arguments.data_dir)?;
     let source = &arguments.source;
-    let (file, target, identities) = (
-        &source.file,
-        source.target.target(),
-        source.identity.read()?,
-    );
+    let (file, target) = (&source.file, source.target.target());
+    let identities = source.identity.read()?;
     if target.is_none() {
         super::location::warn_of_later_changes(file).await;
     }

@@ -10,7 +10,7 @@ use quorate_types::input;
 
 use crate::date;
 
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Copy, Debug, Default)]
 pub(super) struct TargetFlags {
     /// Replay the archived log, and stop just before the change that follows this revision [default: the end of the
     /// archive; for one backup, no replay]

@@ -6,11 +6,7 @@ use quorate_server_diagnosis::{ClusterView, MemberView};
 use serde_json::{Value, json};
 
 pub(super) fn of<'a>(cluster: &'a ClusterView, member: &MemberView) -> Option<&'a CatchUp> {
-    let leader = cluster
-        .members
-        .iter()
-        .find(|one| Some(one.id) == cluster.leader)?;
-    let mut all = leader.report.as_ref()?.catch_ups.iter();
+    let mut all = cluster.leader_report()?.catch_ups.iter();
     all.find(|one| member.is_up && one.member_id == member.id)
 }
 

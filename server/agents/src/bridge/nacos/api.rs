@@ -88,19 +88,14 @@ impl Api {
                 response => return response,
             }
         }
-        let login = |path: &[&str]| {
+        let login = async |path: &[&str]| {
             let request = Request::new(Method::POST, path).hiding(password);
-            request.form(&[("username", user), ("password", password)])
+            let request = request.form(&[("username", user), ("password", password)]);
+            self.http.send(&request).await
         };
-        let mut response = self
-            .http
-            .send(&login(&["v1", "auth", "users", "login"]))
-            .await;
+        let mut response = login(&["v1", "auth", "users", "login"]).await;
         if lacks_route(&response) {
-            response = self
-                .http
-                .send(&login(&["v3", "auth", "user", "login"]))
-                .await;
+            response = login(&["v3", "auth", "user", "login"]).await;
         }
         let response = response.map_err(|trouble| Trouble::Unavailable(trouble.to_string()))?;
         let token = self.http.parse::<Login>(&response)?.access_token;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use quorate_server_base::failure::Exit;
 use quorate_server_base::printable::printable;
-use quorate_server_cli::output::Format;
 use quorate_server_cli::{Context, Ending};
 use serde_json::json;
 
@@ -26,14 +25,9 @@ pub(super) async fn run(context: &Context, only: Option<&str>, wait: Duration) -
         object["was_safe"] = status.was_safe.into();
         objects.push(object);
     }
-    if context.printer.format() == Format::Json {
-        context.printer.json(&objects.into())?;
-    } else {
-        let lines = Vec::from_iter(lines.iter().map(|line| printable(line, MAX_LINE)));
-        context
-            .printer
-            .raw(lines.join("\n").trim_end().as_bytes())?;
-    }
+    let text = Vec::from_iter(lines.iter().map(|line| printable(line, MAX_LINE))).join("\n");
+    let json = objects.into();
+    context.printer.raw_or_json(text.trim_end(), &json)?;
     Ok(if is_safe { 0 } else { Exit::Unhealthy as u8 }.into())
 }
 

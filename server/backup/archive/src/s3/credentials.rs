@@ -131,11 +131,7 @@ impl Exchange for Issuer {
             .await
             .map_err(|error| transport::unreachable(&url, &error))?;
         match response.status.is_success() {
-            true => Ok(transport::response(
-                response.status,
-                response.headers,
-                response.body.into(),
-            )),
+            true => Ok(transport::response(response, Into::into)),
             false => Err(super::rejection::Rejection::of(&response).fault(&url, &request)),
         }
     }

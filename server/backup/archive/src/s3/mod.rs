@@ -235,17 +235,11 @@ impl S3 {
         let (key, mut attempts, mut done) = (self.key(name)?, self.attempts(), 0);
         loop {
             let range = (done >= PART_BYTES).then_some(GetRange::Offset(done));
-            let error = match self
-                .store
-                .get_opts(
-                    &key,
-                    GetOptions {
-                        range,
-                        ..GetOptions::default()
-                    },
-                )
-                .await
-            {
+            let options = GetOptions {
+                range,
+                ..GetOptions::default()
+            };
+            let error = match self.store.get_opts(&key, options).await {
                 Err(error) => error,
                 Ok(file) => {
                     let (mut at, mut pieces) = (file.range.start, file.into_stream());
@@ -291,13 +285,11 @@ impl S3 {
                 return Ok((parts, hash.finish()));
             }
             let (number, part) = (parts.len(), Bytes::from(part));
-            parts.push(
-                self.retried(|| {
-                    self.store
-                        .put_part(key, upload, number, part.clone().into())
-                })
-                .await?,
-            );
+            let put = || {
+                self.store
+                    .put_part(key, upload, number, part.clone().into())
+            };
+            parts.push(self.retried(put).await?);
         }
     }
 

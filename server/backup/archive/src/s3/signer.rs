@@ -92,11 +92,7 @@ impl Exchange for Signer {
         if is_success && method == Method::GET && url.query().is_none() {
             // The library requires a length, which a gateway that sends chunks omits. Nothing here reads it.
             response.headers.entry(CONTENT_LENGTH).or_insert(0.into());
-            return Ok(transport::response(
-                response.status,
-                response.headers,
-                download(url, response.body),
-            ));
+            return Ok(transport::response(response, |body| download(url, body)));
         }
         let response = response
             .whole(MAX_DOCUMENT_BYTES)
@@ -114,11 +110,7 @@ impl Exchange for Signer {
         }
         // The completion of an upload can fail with the status 200.
         if is_success && (method != Method::POST || Rejection::of(&response).code.is_empty()) {
-            return Ok(transport::response(
-                response.status,
-                response.headers,
-                response.body.into(),
-            ));
+            return Ok(transport::response(response, Into::into));
         }
         let mut rejection = Rejection::of(&response);
         rejection.region.take_if(|region| *region == self.region);

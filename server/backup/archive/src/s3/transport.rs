@@ -4,14 +4,13 @@ use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 
-use http::{HeaderMap, StatusCode};
 use object_store::aws::AmazonS3Builder;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
     HttpResponseBody, HttpService,
 };
 use object_store::{ClientOptions, RetryConfig};
-use quorate_http::Request;
+use quorate_http::{Request, Response};
 use url::Url;
 
 use crate::fault::{Fault, FaultKind};
@@ -50,13 +49,12 @@ pub(super) fn request(message: HttpRequest) -> Result<(Url, Request), Fault> {
     ))
 }
 
-pub(super) fn response(
-    status: StatusCode,
-    headers: HeaderMap,
-    body: HttpResponseBody,
+pub(super) fn response<B>(
+    received: Response<B>,
+    body: impl FnOnce(B) -> HttpResponseBody,
 ) -> HttpResponse {
-    let mut response = HttpResponse::new(body);
-    (*response.status_mut(), *response.headers_mut()) = (status, headers);
+    let mut response = HttpResponse::new(body(received.body));
+    (*response.status_mut(), *response.headers_mut()) = (received.status, received.headers);
     response
 }
 
