@@ -15,10 +15,10 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
 use serde_json::Value;
 
-use super::Connection;
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::{first, no_quorum};
+use super::{Connection, failed};
 
 /// The audit information that is recorded with a change.
 #[derive(Args, Clone, Debug)]
@@ -106,9 +106,7 @@ pub(super) async fn audit(connection: Connection) -> Result<(), Failure> {
         response => Some(answer(response)?).filter(|response| !response.audit_withheld),
     };
     let denied = "permission denied: only users with the role root may read the audit log";
-    let records = records
-        .ok_or_else(|| Failure::new(Exit::Failed, denied))?
-        .audit;
+    let records = records.ok_or_else(|| failed(denied))?.audit;
     let rows = records
         .into_iter()
         .map(|one| (vec![one.action.into()], one.signature));

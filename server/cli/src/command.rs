@@ -18,6 +18,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 pub(crate) use crate::job::Signals;
 use crate::job::{GRACE, Job, Order, Report};
+use crate::usage;
 
 /// How a command ended.
 pub(super) enum Ended {
@@ -182,7 +183,7 @@ impl<'a> Running<'a> {
         lease: Option<Lease<'a>>,
     ) -> Result<Self, Failure> {
         if line.is_empty() {
-            return Err(Failure::new(Exit::Usage, "no command given"));
+            return Err(usage("no command given"));
         }
         let mut job = prepare
             .await

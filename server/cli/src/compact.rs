@@ -3,12 +3,12 @@
 use clap::{ArgGroup, Args, value_parser};
 use quorate::kv::RangeOptions;
 use quorate_proto::etcdserverpb::CompactionRequest;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::reach::first;
-use super::{Context, admin, failure, progress};
+use super::{Context, admin, failure, progress, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -50,13 +50,10 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Resul
     let kept = arguments.keep.unwrap_or(0);
     let revision = arguments.revision.unwrap_or((current - kept).max(1));
     if revision > current {
-        return Err(Failure::new(
-            Exit::Usage,
-            format!(
-                "revision {revision} is in the future (out_of_range): pass a revision up to the current one, \
+        return Err(usage(format!(
+            "revision {revision} is in the future (out_of_range): pass a revision up to the current one, \
                  {current}, or use --all"
-            ),
-        ));
+        )));
     }
     arguments
         .consent

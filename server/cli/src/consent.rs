@@ -6,6 +6,8 @@ use clap::Args;
 use quorate_server_base::failure::{Exit, Failure};
 use rustix::process::{getpgrp, getpid};
 
+use crate::failed;
+
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct Consent {
     /// Do not ask for confirmation. After a warning of a danger, a script without it exits with 8
@@ -34,7 +36,7 @@ impl Consent {
         let line = line.ok().and_then(Result::ok).unwrap_or_default();
         match &*line.trim().to_lowercase() {
             "y" | "yes" => Ok(()),
-            _ => Err(Failure::new(Exit::Failed, "nothing was changed")),
+            _ => Err(failed("nothing was changed")),
         }
     }
 }

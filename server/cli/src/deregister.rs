@@ -7,10 +7,10 @@ use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_types::input;
 
-use super::Connection;
 use super::admin::Signing;
 use super::output::Printer;
 use super::registry_calls::{call, explain, key};
+use super::{Connection, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -45,13 +45,10 @@ pub(super) async fn run(arguments: DeregisterArguments) -> Result<(), Failure> {
     // Checked first, so that an address is removed as a whole or not at all.
     let is_persistent = |target: &&InstanceStory| target.owner() == InstanceOwner::Persistent;
     if let Some(InstanceStory { id, .. }) = targets.iter().find(is_persistent) {
-        return Err(Failure::new(
-            Exit::Failed,
-            format!(
-                "instance {id:?} is persistent, so the servers would restore it (failed_precondition): remove it with \
+        return Err(failed(format!(
+            "instance {id:?} is persistent, so the servers would restore it (failed_precondition): remove it with \
                  'quorate persistent remove', or hide it with 'quorate override out'"
-            ),
-        ));
+        )));
     }
     let mut rows = Vec::new();
     for target in &targets {
@@ -107,12 +104,9 @@ async fn find(arguments: &DeregisterArguments) -> Result<Vec<InstanceStory>, Fai
     let has_other_address = |one| address(one).is_some_and(|found| found != input::address(name));
     if found.iter().any(has_other_address) {
         let example = found.iter().find_map(address).unwrap_or_default();
-        return Err(Failure::new(
-            Exit::Usage,
-            format!(
-                "{name:?} is only a port; give the ID or the whole address, such as {example:?}"
-            ),
-        ));
+        return Err(usage(format!(
+            "{name:?} is only a port; give the ID or the whole address, such as {example:?}"
+        )));
     }
     Ok(found)
 }

@@ -5,7 +5,9 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use clap::Args;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
+
+use crate::failed;
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(crate) struct FileMode {
@@ -26,10 +28,10 @@ impl FileMode {
             .filter(differs)
             .map(|mode| fs::set_permissions(path, Permissions::from_mode(mode)));
         set.unwrap_or(Ok(())).map_err(|error| {
-            Failure::new(
-                Exit::Failed,
-                format!("cannot set the mode of {}: {error}", path.display()),
-            )
+            failed(format!(
+                "cannot set the mode of {}: {error}",
+                path.display()
+            ))
         })
     }
 }

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use quorate_policy::{MAX_DOCUMENT_BYTES, qualified_name};
 use quorate_proto::v1::{DiscoverRequest, ServiceKey, Signature};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_xds::gateway::{
     self, ApplyGatewayRequest, Author, DeleteGatewayRequest, Gateway, GetGatewayRequest,
     ListGatewaysRequest, ListGatewaysResponse,
@@ -17,7 +17,7 @@ use super::admin::{Signing, once, query, reach_channel, service_key};
 use super::auth::warn_if_filtered;
 use super::input_file::{file_name, read_text};
 use super::output::{Format, Printer};
-use super::{Connection, Group};
+use super::{Connection, Group, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -120,7 +120,7 @@ async fn apply(
             "{} is invalid (invalid_argument):\n{problems}",
             file_name(file)
         );
-        Failure::new(Exit::Usage, message)
+        usage(message)
     })?;
     if is_dry_run {
         return report(connection, &valid, "valid");

@@ -9,7 +9,7 @@ use quorate::lock::LockGuard;
 use quorate_server_base::failure::{Exit, Failure, warn};
 
 use super::command::{self, Ended, Lease, Signals};
-use super::failure;
+use super::{failed, failure};
 
 /// The help's last paragraph, for "the lock" or "leadership".
 macro_rules! job_help {
@@ -33,12 +33,7 @@ pub async fn acquire<T>(
     signals: &mut Signals,
     acquisition: impl Future<Output = Result<T, quorate::Error>>,
 ) -> Result<T, Failure> {
-    let interrupted = || {
-        Failure::new(
-            Exit::Failed,
-            format!("interrupted while waiting for {what}"),
-        )
-    };
+    let interrupted = || failed(format!("interrupted while waiting for {what}"));
     let held = signals.interrupt(Box::pin(acquisition)).await;
     held.ok_or_else(interrupted)?
         .map_err(|error| failure(&error))

@@ -2,14 +2,14 @@
 
 use http::StatusCode;
 use quorate::{Error, ErrorCode};
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_diagnosis::ProblemList;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::admin::query_with;
-use super::{Connection, failure};
+use super::{Connection, failed, failure};
 
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
@@ -35,17 +35,12 @@ pub(super) async fn get<T: DeserializeOwned>(
     let (status, body) = response.await?;
     let code = match status {
         StatusCode::OK => {
-            let invalid = |error| {
-                Failure::new(
-                    Exit::Failed,
-                    format!("invalid response to {route}: {error}"),
-                )
-            };
+            let invalid = |error| failed(format!("invalid response to {route}: {error}"));
             return serde_json::from_slice(&body).map_err(invalid);
         }
         StatusCode::UNAUTHORIZED => ErrorCode::Unauthenticated,
         StatusCode::FORBIDDEN => ErrorCode::PermissionDenied,
-        _ => return Err(Failure::new(Exit::Failed, message(status, &body))),
+        _ => return Err(failed(message(status, &body))),
     };
     Err(failure(&Error::new(code, message(status, &body))))
 }

@@ -3,8 +3,10 @@
 use std::io::{IsTerminal, Read};
 use std::path::Path;
 
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_types::input::text;
+
+use crate::usage;
 
 pub(super) fn file_name(path: &Path) -> String {
     match path.to_str() {
@@ -15,12 +17,7 @@ pub(super) fn file_name(path: &Path) -> String {
 
 /// The text of a `subject` such as "policy", which has about `max_bytes` at most.
 pub fn read_text(path: &Path, subject: &str, max_bytes: usize) -> Result<String, Failure> {
-    let failed = |why: String| {
-        Failure::new(
-            Exit::Usage,
-            format!("cannot read {}: {why}", file_name(path)),
-        )
-    };
+    let failed = |why: String| usage(format!("cannot read {}: {why}", file_name(path)));
     let source: Box<dyn Read> = if path == Path::new("-") {
         if std::io::stdin().is_terminal() {
             warn(format!(

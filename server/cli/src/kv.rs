@@ -14,7 +14,7 @@ use super::command::Signals;
 use super::lease::{self, LeaseId};
 use super::output::{Field, Format, bytes};
 use super::scan::Scan;
-use super::{Context, Ending, failure};
+use super::{Context, Ending, failed, failure};
 
 #[derive(Args, Debug)]
 pub struct GetArguments {
@@ -126,7 +126,7 @@ pub(super) fn standard_input() -> Result<Vec<u8>, Failure> {
         .lock()
         .take(MOST_INPUT)
         .read_to_end(&mut value)
-        .map_err(|error| Failure::new(Exit::Failed, format!("cannot read stdin: {error}")))?;
+        .map_err(|error| failed(format!("cannot read stdin: {error}")))?;
     Ok(value)
 }
 

@@ -72,6 +72,7 @@ mod wait;
 mod why;
 mod xds;
 
+use std::fmt::Display;
 use std::future::Future;
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
@@ -405,11 +406,7 @@ pub fn block_on(work: impl Future<Output = Ending>) -> ExitCode {
     let runtime = match builder.worker_threads(2).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            return Failure::new(
-                Exit::Failed,
-                format!("cannot start the async runtime: {error}"),
-            )
-            .report();
+            return failed(format!("cannot start the async runtime: {error}")).report();
         }
     };
     retries::report(runtime.handle().clone());
@@ -563,6 +560,16 @@ pub fn failure(error: &Error) -> Failure {
 /// The failure of a status that rejects the credentials or denies a permission. Repeating the request does not help.
 fn denied(status: &ServiceError) -> Option<Failure> {
     denial(status).as_ref().map(failure)
+}
+
+/// The failure of a wrong flag, argument or input file.
+pub fn usage(why: impl Display) -> Failure {
+    Failure::new(Exit::Usage, why)
+}
+
+/// A failure that no other exit code names.
+pub fn failed(why: impl Display) -> Failure {
+    Failure::new(Exit::Failed, why)
 }
 
 /// The error if the server has rejected the credentials or denied a permission.

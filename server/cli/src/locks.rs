@@ -16,10 +16,10 @@ use quorate_store::LockMode;
 use quorate_types::input;
 use serde_json::Value;
 
-use super::Context;
 use super::output::bytes;
 use super::reach::first;
 use super::scan::Scan;
+use super::{Context, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -141,12 +141,9 @@ async fn read_keys(context: &Context, prefix: &str, max: u64) -> Result<(Vec<Key
         // Searching only a part could report a waiter as the holder.
         let total = keys.len() as u64 + scan.remaining.unwrap_or(0);
         if total > max {
-            return Err(Failure::new(
-                Exit::Failed,
-                format!(
-                    "there are {total} keys to search, more than {max}; name a lock or a longer prefix, or raise --max-keys"
-                ),
-            ));
+            return Err(failed(format!(
+                "there are {total} keys to search, more than {max}; name a lock or a longer prefix, or raise --max-keys"
+            )));
         }
     }
     Ok((keys, scan.revision))

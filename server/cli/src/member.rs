@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::output::{Format, Printer};
 use super::reach::{self, Unanswered};
 use super::survey::member_statuses;
-use super::{Connection, Required, With};
+use super::{Connection, Required, With, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -172,10 +172,9 @@ pub(super) fn find<'a>(
     let mut by_name = members.filter(|member| member.1 == wanted);
     match (by_id, by_name.next(), by_name.next()) {
         (Some(member), _, _) | (None, Some(member), None) => Ok(member.0),
-        (None, Some(_), Some(_)) => Err(Failure::new(
-            Exit::Usage,
-            format!("several members are named '{wanted}'; use an ID from 'quorate member list'"),
-        )),
+        (None, Some(_), Some(_)) => Err(usage(format!(
+            "several members are named '{wanted}'; use an ID from 'quorate member list'"
+        ))),
         (None, None, _) => Err(Failure::new(
             Exit::NotFound,
             format!("member '{wanted}' not found; see 'quorate member list'"),

@@ -4,10 +4,12 @@ use std::io::Write;
 
 use clap::{Args, ValueEnum};
 use comfy_table::{Table, presets};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::printable::printable;
 use quorate_server_base::readable::Column;
 use serde_json::{Map, Value};
+
+use crate::failed;
 
 /// The characters that are shown of a table's cell or a line's field.
 const MAX_CELL: usize = 1024;
@@ -164,9 +166,9 @@ fn print(text: &str) -> Result<(), Failure> {
 fn cannot_print(error: &std::io::Error) -> Failure {
     // A reader such as `head` has seen enough.
     if error.kind() == std::io::ErrorKind::BrokenPipe {
-        return Failure::new(Exit::Failed, "");
+        return failed("");
     }
-    Failure::new(Exit::Failed, format!("cannot write to stdout: {error}"))
+    failed(format!("cannot write to stdout: {error}"))
 }
 
 pub(super) fn table(columns: &[&str], rows: &[Vec<Value>]) -> String {
@@ -207,12 +209,7 @@ pub fn protect_stdout() -> Result<(), Failure> {
     let stdout = std::os::fd::AsFd::as_fd(&std::io::stdout()).try_clone_to_owned();
     let closed =
         stdout.and_then(|stdout| quorate_server_base::replacement::close_to_others(&stdout.into()));
-    closed.map_err(|error| {
-        Failure::new(
-            Exit::Failed,
-            format!("cannot write to the output file: {error}"),
-        )
-    })
+    closed.map_err(|error| failed(format!("cannot write to the output file: {error}")))
 }
 
 pub(super) fn object(columns: &[&str], row: Vec<Value>) -> Value {

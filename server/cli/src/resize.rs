@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::plan::{Group, State, Step};
 use super::admin::Signing;
-use super::{Connection, reach, seconds};
+use super::{Connection, reach, seconds, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -72,7 +72,7 @@ pub(super) async fn run(arguments: ResizeArguments) -> Result<(), Failure> {
     for (name, size) in arguments.groups {
         if sizes.insert(name.clone(), size).is_some() {
             let why = format!("the group '{name}' is given twice; give each group one count");
-            return Err(Failure::new(Exit::Usage, why));
+            return Err(usage(why));
         }
     }
     let (deployed, signature) = (
@@ -155,7 +155,7 @@ impl Resize {
                 return Err(Failure::new(Exit::NotFound, why));
             }
             let step = state.next_step();
-            let step = step.map_err(|why| Failure::new(Exit::Usage, why))?;
+            let step = step.map_err(usage)?;
             if step == Step::Done {
                 self.report("done: no member is beyond the counts".to_owned());
                 return Ok(());

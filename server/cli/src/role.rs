@@ -15,7 +15,7 @@ use quorate_proto::v1::{
     ServiceScope,
 };
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::role_json;
 use quorate_server_base::role_json::UNBOUNDED;
 use quorate_store::prefix_end;
@@ -26,7 +26,7 @@ use tonic::metadata::MetadataValue;
 
 use super::auth::{ROOT, Server};
 use super::output::Format;
-use super::{Connection, Required, With};
+use super::{Connection, Required, With, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -359,7 +359,7 @@ impl Keys {
         }
         if key.is_empty() {
             let why = "the key is empty; for all keys, add --prefix";
-            return Err(Failure::new(Exit::Usage, why));
+            return Err(usage(why));
         }
         let end = match self.end {
             Some(end) => end.into_vec(),

@@ -19,7 +19,7 @@ use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
 use super::consent::Consent;
 use super::output::{Format, Printer};
-use super::{Connection, Group, progress, seconds};
+use super::{Connection, Group, failed, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -247,7 +247,7 @@ async fn next_change(
                 "rollout {} has ended and another has begun; see 'quorate audit'",
                 known.number
             );
-            return Err(Failure::new(Exit::Failed, why));
+            return Err(failed(why));
         }
         // A member without a leader may be behind the one that responded before.
         let last = next.events.last();

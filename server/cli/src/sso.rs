@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::auth::Server;
 use super::output::Field;
-use super::{Required, With};
+use super::{Required, With, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -69,7 +69,7 @@ pub(super) async fn run(command: With<Required<SsoCommand>>) -> Result<(), Failu
                 let why = format!(
                     "the user {user:?} exists and is not a group; delete it with 'quorate user delete'"
                 );
-                return Err(Failure::new(Exit::Failed, why));
+                return Err(failed(why));
             }
             let grant = pb::AuthUserGrantRoleRequest {
                 user,

@@ -14,14 +14,14 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_proto::v1::{CreateServiceIdentityRequest, ExternalUser, ExternalUsersRequest};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_types::input::text;
 use serde_json::json;
 
 use super::auth::Server;
 use super::output::Format;
 use super::registry_calls::key;
-use super::{Required, With, role};
+use super::{Required, With, role, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -115,11 +115,10 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Fail
             if name.starts_with(PERSON_PREFIX) && !password.no_password {
                 let why =
                     "a person who logs in by single sign-on has no password; add --no-password";
-                return Err(Failure::new(Exit::Usage, why));
+                return Err(usage(why));
             }
             if name.contains(':') && !password.no_password {
-                return Err(Failure::new(
-                    Exit::Usage,
+                return Err(usage(
                     "a password in the form NAME:PASSWORD would show in process listings; give the name alone, and \
                      the password at the prompt, on standard input or with --new-password-file",
                 ));
@@ -271,11 +270,10 @@ impl NewPassword {
                 .map_err(|error| format!("cannot read standard input: {error}")),
         };
         match password {
-            Ok(password) if password.is_empty() => Err(Failure::new(
-                Exit::Usage,
+            Ok(password) if password.is_empty() => Err(usage(
                 "the new password is empty; give one at the prompt, on standard input or with --new-password-file",
             )),
-            other => other.map_err(|why| Failure::new(Exit::Usage, why)),
+            other => other.map_err(usage),
         }
     }
 }

@@ -10,7 +10,7 @@ use quorate::{Error, ErrorCode};
 use quorate_server_base::failure::{Exit, Failure};
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, denial, reach, seconds};
+use super::{Connection, denial, failed, reach, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -91,7 +91,7 @@ pub(super) async fn run(arguments: WaitArguments) -> Result<(), Failure> {
         File::create(&file).map_err(|error| {
             let file = file.display();
             let why = format!("cannot create {file}: {error}; give --once a writable path");
-            Failure::new(Exit::Failed, why)
+            failed(why)
         })?;
     }
     Ok(())

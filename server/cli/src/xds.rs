@@ -5,7 +5,7 @@ use futures::future::join_all;
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{Member, MemberListRequest};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::printable::printable;
 use quorate_server_diagnosis::authority;
 use quorate_xds::clients::{XdsClient, XdsClients};
@@ -15,7 +15,7 @@ use super::admin::{query_with, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Field, Format, Printer};
 use super::reach::connect;
-use super::{Connection, Required, With};
+use super::{Connection, Required, With, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -95,7 +95,7 @@ pub(super) async fn run(command: With<Required<Action>>) -> Result<(), Failure> 
     if problems.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(Exit::Failed, problems.join("; ")))
+    Err(failed(problems.join("; ")))
 }
 
 /// Queries one member, on the `open` channel or at its advertised addresses.

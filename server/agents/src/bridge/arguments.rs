@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use quorate_mapping::name::unescape;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_cli::input_file::read_text;
-use quorate_server_cli::{failure, seconds, seconds_or_zero};
+use quorate_server_cli::{failure, seconds, seconds_or_zero, usage};
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::DEFAULT_NAMESPACE;
 use quorate_types::{Ttl, input, origin};
@@ -227,7 +227,6 @@ impl OldArguments {
 
     /// Checks the flags and reads the files. It sends no request.
     pub(super) fn open(&self, bridge: &Bridge<'_>, urls: &str) -> Result<Old, Failure> {
-        let usage = |why: &str| Failure::new(Exit::Usage, why);
         if self.kind != Kind::Nacos && !self.group.is_empty() {
             return Err(usage("only Nacos has groups; leave out --group"));
         }

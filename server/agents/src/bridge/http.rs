@@ -9,7 +9,8 @@ use flate2::read::GzDecoder;
 use http::Method;
 use http::header::{ACCEPT, ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, USER_AGENT};
 use quorate_http::{Client, Response, Route, Target};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
+use quorate_server_cli::usage;
 use quorate_tls::Connector;
 use quorate_types::input;
 use serde::de::DeserializeOwned;
@@ -107,7 +108,7 @@ impl Http {
         let invalid = || {
             let why =
                 format!("invalid URL of {title}: expected http://HOST:PORT or https://HOST:PORT");
-            Failure::new(Exit::Usage, why)
+            usage(why)
         };
         let mut servers = Vec::new();
         for text in input::list(urls) {
@@ -115,7 +116,7 @@ impl Http {
             if !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
                 let why =
                     "the URL must have no user, password or query; use --registry-credentials";
-                return Err(Failure::new(Exit::Usage, why));
+                return Err(usage(why));
             }
             servers.push(Server {
                 target: Target::of(&url).ok_or_else(invalid)?,

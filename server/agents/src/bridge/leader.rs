@@ -10,9 +10,9 @@ use futures::future::pending;
 use quorate::ErrorCode;
 use quorate::election::{Election, Leadership};
 use quorate::kv::RangeOptions;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_cli::elect::default_value;
-use quorate_server_cli::failure;
+use quorate_server_cli::{failed, failure};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -101,7 +101,7 @@ impl Candidate<'_> {
             };
             match error.code() {
                 ErrorCode::PermissionDenied => {
-                    return Err(Failure::new(Exit::Failed, MISSING_RIGHTS));
+                    return Err(failed(MISSING_RIGHTS));
                 }
                 ErrorCode::InvalidArgument | ErrorCode::Unauthenticated => {
                     return Err(failure(&error));

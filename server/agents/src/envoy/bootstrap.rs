@@ -7,8 +7,8 @@ use clap::Args;
 use quorate_policy::{caller_of_certificate, parse_service};
 use quorate_server_base::address;
 use quorate_server_base::authority::{files, hex, random};
-use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_cli::{Connection, failure};
+use quorate_server_base::failure::Failure;
+use quorate_server_cli::{Connection, failed, failure, usage};
 use quorate_tls::{ClientOptions, Connector};
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
 use quorate_xds::proxy::bootstrap::{self, Bootstrap, ServerTls};
@@ -133,7 +133,7 @@ impl Access {
             let base = base.file_name().unwrap_or_default().display();
             let path = absolute(&directory.join(format!("{base}.{kind}.sds.json")))?;
             let written = files::write(path.as_ref(), secret.to_string().as_bytes(), READABLE);
-            written.map_err(|error| Failure::new(Exit::Failed, error.message()))?;
+            written.map_err(|error| failed(error.message()))?;
             Ok::<_, Failure>(path)
         };
         let certificate = self.identity.as_ref().map(|own| {
@@ -171,8 +171,4 @@ pub(super) fn absolute(path: &Path) -> Result<String, Failure> {
     let absolute = std::path::absolute(path).map_err(|error| unusable(error.to_string()))?;
     let text = absolute.into_os_string().into_string();
     text.map_err(|_| unusable("Envoy needs a path in UTF-8".to_owned()))
-}
-
-pub(super) fn usage(message: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, message)
 }

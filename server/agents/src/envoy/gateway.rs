@@ -9,12 +9,12 @@ use quorate_server_base::authority::files;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::gateway::listed;
 use quorate_server_cli::output::Printer;
-use quorate_server_cli::{Connection, Ending, failure};
+use quorate_server_cli::{Connection, Ending, failure, usage};
 use quorate_types::ServiceKey;
 use quorate_xds::gateway;
 use quorate_xds::proxy::Settings;
 
-use super::bootstrap::{Access, NodeArguments, absolute, usage};
+use super::bootstrap::{Access, NodeArguments, absolute};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:

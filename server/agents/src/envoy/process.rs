@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quorate_server_base::authority::{hex, random};
 use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_cli::failure;
 use quorate_server_cli::job::{Job, Order, Report};
+use quorate_server_cli::{failed, failure};
 use quorate_types::input;
 use serde_json::Value;
 
@@ -41,7 +41,7 @@ impl Directory {
                     "cannot create {}: {error}; set TMPDIR to a writable directory",
                     path.display()
                 );
-                Failure::new(Exit::Failed, message)
+                failed(message)
             })?;
         Ok(Self(path))
     }

@@ -11,11 +11,11 @@ use clap::{Arg, Args, Id, ValueEnum};
 use quorate_policy::{parse_service, spiffe_id};
 use quorate_proto::v1::DiscoverRequest;
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_cli::admin::query;
 use quorate_server_cli::job::Signals;
 use quorate_server_cli::register::RegisterArguments;
-use quorate_server_cli::{Context, Ending, failure, register, seconds_or_zero};
+use quorate_server_cli::{Context, Ending, failed, failure, register, seconds_or_zero, usage};
 use quorate_types::{ServiceKey, input};
 use quorate_xds::proxy::Settings;
 use quorate_xds::sidecar::{
@@ -25,7 +25,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-use super::bootstrap::{Access, NodeArguments, usage};
+use super::bootstrap::{Access, NodeArguments};
 use super::process::{Directory, Envoy, ProcessArguments};
 
 pub(super) const EXAMPLES: &str = "\
@@ -263,10 +263,9 @@ fn bind(address: &SocketAddr) -> Result<(TcpListener, SocketAddr), Failure> {
         Ok((socket, address))
     });
     bound.map_err(|error| {
-        Failure::new(
-            Exit::Failed,
-            format!("cannot listen on {address}: {error}; choose another address"),
-        )
+        failed(format!(
+            "cannot listen on {address}: {error}; choose another address"
+        ))
     })
 }
 

@@ -28,11 +28,11 @@ use std::time::Duration;
 
 use clap::Args;
 use quorate_http::Backoff;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::standby_lag::DATA_ONLY;
 use quorate_server_cli::job::Signals;
 use quorate_server_cli::output::{Output, Printer};
-use quorate_server_cli::{Ending, progress, seconds};
+use quorate_server_cli::{Ending, failed, progress, seconds};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -155,7 +155,7 @@ pub(super) async fn run(arguments: MirrorArguments) -> Ending {
     tokio::select! {
         done = progress::during(|| mirror.lag.describe(), work) => done?,
         _ = signals.next() => if mirror.once {
-            return Err(Failure::new(Exit::Failed, "interrupted before the destination had caught up; run it again to continue"));
+            return Err(failed("interrupted before the destination had caught up; run it again to continue"));
         },
     }
     if let Some(revision) = mirror.lag.position() {

@@ -12,8 +12,8 @@ use quorate::{Builder, Client, ErrorCode};
 use quorate_proto::etcdserverpb::MemberListRequest;
 use quorate_server_admin::Admin;
 use quorate_server_base::address;
-use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_server_cli::{failure, reach};
+use quorate_server_base::failure::{Failure, warn};
+use quorate_server_cli::{failure, reach, usage};
 use quorate_types::input;
 
 use super::cluster::Cluster;
@@ -72,7 +72,7 @@ macro_rules! flags {
                     }
                     (Some(_), None, None) => {
                         let why = concat!("--", $flag, "-user takes a name, and needs a password in --", $flag, "-password-file or ", $variable);
-                        return Err(Failure::new(Exit::Usage, why));
+                        return Err(usage(why));
                     }
                 };
                 Side::new($name, &self.endpoints, builder, timeout)
@@ -127,7 +127,7 @@ impl Side {
         let endpoints: Vec<_> = endpoints.map(str::to_owned).collect();
         if endpoints.is_empty() {
             let why = format!("the {name} has no address; give HOST:PORT");
-            return Err(Failure::new(Exit::Usage, why));
+            return Err(usage(why));
         }
         let builder = builder.ignore_security_variables();
         let builder = builder
@@ -255,7 +255,7 @@ impl Side {
                     "the {} has the invalid address {endpoint:?}; give HOST:PORT",
                     self.name
                 );
-                Err(Failure::new(Exit::Usage, why).into())
+                Err(usage(why).into())
             }
             Ok(Err(error)) => Err(Stop::Retry(error.to_string())),
             Err(_) => Err(Stop::Retry("timed out while connecting".to_owned())),

@@ -5,6 +5,7 @@ use std::fmt;
 use quorate::ErrorCode;
 use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::service_error::{Kind, ServiceError};
+use quorate_server_cli::failed;
 use quorate_store::EtcdError;
 
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +30,7 @@ impl Stop {
     /// The state of a side does not allow mirroring.
     pub(super) fn refused(why: impl fmt::Display) -> Self {
         let message = format!("cannot mirror (failed_precondition): {why}");
-        Self::Fatal(Failure::new(Exit::Failed, message))
+        Self::Fatal(failed(message))
     }
 
     /// The destination has something that the source has never had.
@@ -92,7 +93,7 @@ impl Stop {
             _ if is(EtcdError::StandbyMoved) => Self::Retry(text),
             ErrorCode::InvalidArgument
             | ErrorCode::FailedPrecondition
-            | ErrorCode::Unimplemented => Self::Fatal(Failure::new(Exit::Failed, text)),
+            | ErrorCode::Unimplemented => Self::Fatal(failed(text)),
             _ if status
                 .received()
                 .and_then(std::error::Error::source)
@@ -111,7 +112,7 @@ impl Stop {
              --{flag}-tls-cert; the user needs the role root",
             error.code()
         );
-        Self::Fatal(Failure::new(Exit::Failed, message))
+        Self::Fatal(failed(message))
     }
 
     /// For a command that does not retry.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quorate_kubernetes::Rules;
-use quorate_server_base::failure::{Exit, Failure};
-use quorate_server_cli::seconds;
+use quorate_server_base::failure::Failure;
+use quorate_server_cli::{seconds, usage};
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey, input};
 
 use super::members;
@@ -138,7 +138,7 @@ impl KubernetesArguments {
         } else {
             return Ok(names.into_iter().map(|name| Some(name.into())).collect());
         };
-        Err(Failure::new(Exit::Usage, why))
+        Err(usage(why))
     }
 }
 

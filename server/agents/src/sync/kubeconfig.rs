@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_http::{Proxy, Route, Target};
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
+use quorate_server_cli::usage;
 use quorate_tls::{ClientOptions, Connector};
 use url::Url;
 
@@ -40,7 +41,7 @@ pub(super) fn locate(flag: Option<&Path>, context: Option<&str>) -> Result<ApiSe
     if paths.is_empty() {
         let why =
             "no kubeconfig found, and this is not a pod; pass --kubeconfig, or set KUBECONFIG";
-        return Err(Failure::new(Exit::Usage, why));
+        return Err(usage(why));
     }
     let files: Result<Vec<_>, _> = paths.into_iter().map(File::read).collect();
     let api = files.and_then(|files| api_server(&files, context));
@@ -48,10 +49,7 @@ pub(super) fn locate(flag: Option<&Path>, context: Option<&str>) -> Result<ApiSe
 }
 
 fn invalid(what: &str, why: &str) -> Failure {
-    Failure::new(
-        Exit::Usage,
-        format!("cannot use {what} (invalid_argument): {why}"),
-    )
+    usage(format!("cannot use {what} (invalid_argument): {why}"))
 }
 
 fn in_cluster(host: &str) -> Result<ApiServer, String> {

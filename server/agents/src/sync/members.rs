@@ -13,7 +13,7 @@ use quorate_proto::v1::Signature;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::group;
 use quorate_server_cli::job::Signals;
-use quorate_server_cli::{Connection, Ending, resize};
+use quorate_server_cli::{Connection, Ending, resize, usage};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -89,7 +89,7 @@ struct ScaleSpec {
 
 pub(super) async fn run(arguments: &MembersArguments, connection: &Connection) -> Ending {
     object_name(&connection.namespace)
-        .map_err(|why| Failure::new(Exit::Usage, format!("invalid --namespace: {why}")))?;
+        .map_err(|why| usage(format!("invalid --namespace: {why}")))?;
     let follower = Follower {
         api: kubeconfig::locate(
             arguments.kubeconfig.as_deref(),
@@ -144,7 +144,7 @@ impl Follower<'_> {
             let why = format!(
                 "{pod:?} is no pod of these StatefulSets; set --name to STATEFULSET-NUMBER"
             );
-            Failure::new(Exit::Usage, why)
+            usage(why)
         })?;
         let (began, mut was_surplus) = (Instant::now(), false);
         loop {

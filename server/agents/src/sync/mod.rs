@@ -36,7 +36,7 @@ use quorate_kubernetes::Reconciler;
 use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_cli::elect::default_value;
 use quorate_server_cli::job::Signals;
-use quorate_server_cli::{Context, Ending, With, failure, held};
+use quorate_server_cli::{Context, Ending, With, failed, failure, held, usage};
 use quorate_types::DEFAULT_NAMESPACE;
 use serde_json::json;
 use tokio::sync::Notify;
@@ -92,7 +92,7 @@ async fn sync_endpoints(mut with: With<KubernetesArguments>) -> Ending {
             if namespaces != DEFAULT_NAMESPACE {
                 let why =
                     "--remove covers all namespaces; leave out --namespace and QUORATE_NAMESPACE";
-                return Err(Failure::new(Exit::Usage, why));
+                return Err(usage(why));
             }
             return Box::pin(remove(context, &arguments, election)).await;
         }
@@ -222,7 +222,7 @@ async fn remove(context: &Context, arguments: &KubernetesArguments, election: El
     let writer = Writer::new(context, &term, &leadership, cluster);
     let removed = tokio::select! {
         removed = Box::pin(writer.remove_all()) => removed?,
-        _ = signals.next() => return Err(Failure::new(Exit::Failed, "interrupted; run it again to remove the rest")),
+        _ = signals.next() => return Err(failed("interrupted; run it again to remove the rest")),
     };
     let text = format!("{removed} removed");
     context

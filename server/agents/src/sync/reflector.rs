@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use http::StatusCode;
 use quorate_kubernetes::{EndpointSlice, Pod, Reconciler, SERVICE_LABEL, Update};
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
+use quorate_server_cli::usage;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
@@ -150,7 +151,7 @@ impl Reflector<'_> {
             };
             if error.is_bad_request() {
                 let why = format!("{error} (invalid_argument); check --selector");
-                return Err(Failure::new(Exit::Usage, why));
+                return Err(usage(why));
             }
             let is_throttled = error.status() == Some(StatusCode::TOO_MANY_REQUESTS);
             let is_busy = error.status() == Some(StatusCode::SERVICE_UNAVAILABLE)

@@ -14,7 +14,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog::SYNC_AUTHOR;
 use quorate_server_cli::admin::{answer, query_with};
-use quorate_server_cli::{Context, failure};
+use quorate_server_cli::{Context, failed, failure};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Backoff, MAX_PAUSE, MISSING_RIGHTS, Term};
@@ -149,8 +149,7 @@ impl<'a> Writer<'a> {
         };
         let connection = self.context.connection_for_keys().await;
         let listing = Box::pin(query_with(&connection, read)).await?;
-        let (admin, instances) =
-            listing.ok_or_else(|| Failure::new(Exit::Failed, MISSING_RIGHTS))?;
+        let (admin, instances) = listing.ok_or_else(|| failed(MISSING_RIGHTS))?;
         let instances = instances.into_iter().filter_map(|one| {
             let service = convert::service_key(one.service.as_ref()).ok()?;
             Some((service, convert::instance(one.instance).ok()?))
@@ -192,7 +191,7 @@ impl<'a> Writer<'a> {
                 let why = format!("cannot change instance {id} of {service}: {why}");
                 self.term.health.rejections.inc();
                 self.term.reconciler.lock().rejected(change);
-                Ok(Some(Failure::new(Exit::Failed, why)))
+                Ok(Some(failed(why)))
             }
             Err(status) if status.code() != ErrorCode::NotFound => answer(Err(status)),
             _ => {

@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use quorate_server_base::authority::certificate::Fields;
 use quorate_server_base::authority::files;
 use quorate_server_base::authority::files::PRIVATE;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::replacement::target_of;
 use rustix::fs::{Access, access};
 
 use super::super::output::{Format, Printer, protect_stdout};
 use super::local;
 use crate::file_mode::FileMode;
+use crate::usage;
 
 pub(super) enum Destination {
     Stdout,
@@ -30,7 +31,7 @@ impl Destination {
                 "cannot write {}: {why}; choose another file with --out",
                 path.display()
             );
-            Err(Failure::new(Exit::Usage, message))
+            Err(usage(message))
         };
         let is_writable =
             |target: PathBuf| Ok(access(files::directory_of(&target), Access::WRITE_OK)?);

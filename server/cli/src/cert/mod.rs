@@ -16,7 +16,7 @@ use quorate_proto::v1::{self, IssuedCertificate, RotationStep, TrustBundleRespon
 use quorate_server_admin::Admin;
 use quorate_server_base::authority::certificate::Fields;
 use quorate_server_base::authority::{certificate, hex};
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::service_error::ServiceError;
 use quorate_types::{Error, ServiceKey};
 
@@ -24,7 +24,7 @@ use self::destination::Destination;
 use super::admin::answer;
 use super::output::{Field, Printer};
 use super::reach::first;
-use super::{Connection, Required, With, seconds};
+use super::{Connection, Required, With, failed, seconds, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -289,7 +289,7 @@ pub(super) async fn call<T>(
 /// An error that arose on this machine. Its message has the next step.
 fn local(error: Error) -> Failure {
     match error.code() {
-        quorate_types::ErrorCode::InvalidArgument => Failure::new(Exit::Usage, error),
-        _ => Failure::new(Exit::Failed, error),
+        quorate_types::ErrorCode::InvalidArgument => usage(error),
+        _ => failed(error),
     }
 }

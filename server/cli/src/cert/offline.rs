@@ -10,6 +10,7 @@ use quorate_server_base::failure::{Exit, Failure, warn};
 
 use super::destination::Destination;
 use super::local;
+use crate::usage;
 
 #[derive(Args, Debug)]
 pub struct RootArguments {
@@ -92,7 +93,7 @@ pub(super) fn create_ca(arguments: &CreateCaArguments) -> Result<(), Failure> {
             "{} exists; remove it, or choose other files with --cert-file and --key-file",
             existing.display()
         );
-        return Err(Failure::new(Exit::Usage, why));
+        return Err(usage(why));
     }
     let (certificate, key) = Authority::generate_pem(now()).map_err(local)?;
     files::write(key_file, key.as_bytes(), PRIVATE).map_err(local)?;

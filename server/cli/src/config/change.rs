@@ -8,7 +8,7 @@ use quorate::config::{MAX_BYTES, MAX_KEYS};
 use quorate::kv::{Compare, Comparison, Op, Txn};
 use quorate::{Error, ErrorCode};
 use quorate_server_base::bytes_json::to_hex;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::Kind;
 use quorate_store::EtcdError;
@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::super::output::bytes;
 use super::super::{Context, failure, is};
 use super::{Stored, Values, revision};
+use crate::usage;
 
 /// Half of a server's default `--max-txn-ops`. A nested transaction may have as many operations as its parent leaves, so
 /// this many of them, with this many operations each, fit.
@@ -124,7 +125,7 @@ fn check_size(current: &Values, wanted: &Values) -> Result<(), Failure> {
         "nothing was written: a configuration has at most {MAX_KEYS} keys and {} MiB; split it into several prefixes",
         MAX_BYTES >> 20
     );
-    Err(Failure::new(Exit::Usage, message))
+    Err(usage(message))
 }
 
 fn transaction(current: &Stored, changes: &[Change<'_>], dry_run: bool) -> Txn {
@@ -170,7 +171,7 @@ fn rejected(error: &Error, changes: usize) -> Failure {
         "nothing was written: the changes of {changes} keys do not fit into one transaction; raise the servers' \
          {limit}, or import parts that are each valid on their own"
     );
-    Failure::new(Exit::Usage, message)
+    usage(message)
 }
 
 /// Only a dry run shows values, since the output of a deployment often ends up in a log.

@@ -18,7 +18,7 @@ use quorate::config::{MAX_BYTES, directory, read_prefix};
 use quorate_server_base::failure::{Exit, Failure, warn};
 
 use super::input_file::{file_name, read_text};
-use super::{Context, Required, failure, revision};
+use super::{Context, Required, failed, failure, revision, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -127,9 +127,7 @@ impl Stored {
     async fn read(context: &Context, prefix: &str, revision: Option<i64>) -> Result<Self, Failure> {
         let read = read_prefix(&context.client, prefix, revision.unwrap_or(0), SIZE_FACTOR).await;
         let read = read.map_err(|error| match (error.code(), revision) {
-            (ErrorCode::OutOfRange, Some(revision)) => Failure::new(
-                Exit::Failed,
-                format!(
+            (ErrorCode::OutOfRange, Some(revision)) => failed(format!(
                     "cannot read revision {revision}: {error} (out_of_range): 'quorate config history' lists the \
                      revisions that are kept"
                 ),
@@ -200,7 +198,7 @@ pub(super) async fn run(
             let text = read_text(&file, "configuration", 6 * MAX_BYTES)?;
             let invalid = |why: &str| {
                 let message = format!("cannot import {}: {why}", file_name(&file));
-                Failure::new(Exit::Usage, message)
+                usage(message)
             };
             let imported = document::parse(&text, json_values).map_err(|why| invalid(&why))?;
             let current = Stored::read_for_change(context, &prefix, None).await?;
@@ -241,8 +239,7 @@ pub(super) async fn run(
 }
 
 fn export(context: &Context, stored: &Stored, json_values: bool) -> Result<(), Failure> {
-    let text = document::render(&stored.values, json_values)
-        .map_err(|why| Failure::new(Exit::Failed, why))?;
+    let text = document::render(&stored.values, json_values).map_err(failed)?;
     let unnamed = stored.values.keys().filter(|key| !document::is_named(key));
     for (count, reason) in [
         (stored.leased, "have a lease"),

@@ -2,9 +2,10 @@
 //!
 //! docs/reference/recipes.md has their layout.
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 
 use super::Values;
+use crate::usage;
 
 const STATE_DIRECTORY: &str = "__quorate";
 /// A queue item's tag is a random 63-bit number.
@@ -26,7 +27,7 @@ pub(super) fn refuse(prefix: &str, values: &Values, source: &str) -> Result<(), 
         "nothing was written: {source} has {key:?}, a key of a queue or a scheduled job; keep the configuration apart \
          from these, under a prefix such as shop/config, or change single keys with 'quorate put'"
     );
-    Err(Failure::new(Exit::Usage, message))
+    Err(usage(message))
 }
 
 /// An unclaimed item is outside the state directory. One without a tag, as Go's, looks like any numeric id.

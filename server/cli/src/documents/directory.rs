@@ -16,7 +16,7 @@ use super::drift::Drift;
 use super::publish::{Options, submit};
 use super::read::{listing, source};
 use super::{files, key};
-use crate::Context;
+use crate::{Context, failed, usage};
 
 /// The file that records the base versions. It is hidden, so it is not pushed.
 const BASES_FILE: &str = ".quorate-versions.json";
@@ -67,7 +67,7 @@ fn read_bases(directory: &Path) -> Result<Option<Bases>, Failure> {
             "cannot read {}: {error}; delete it, and pull again",
             path.display()
         );
-        Failure::new(Exit::Usage, why)
+        usage(why)
     })
 }
 
@@ -95,7 +95,7 @@ pub(super) async fn push(context: &Context, given: Push) -> Result<(), Failure> 
     let publications = publications.collect::<Result<Vec<_>, Failure>>()?;
     if publications.is_empty() {
         let why = format!("{} has no file to publish", directory.display());
-        return Err(Failure::new(Exit::Usage, why));
+        return Err(usage(why));
     }
     let mut request = PublishConfigRequest {
         documents: publications,
@@ -173,8 +173,7 @@ pub(super) async fn pull(context: &Context, given: Pull) -> Result<(), Failure> 
     let (directory, overwrite) = (given.directory, given.overwrite);
     let namespace = &context.connection.namespace;
     if namespace == "*" {
-        return Err(Failure::new(
-            Exit::Usage,
+        return Err(usage(
             "a directory has the documents of one namespace; name it with --namespace",
         ));
     }
@@ -220,12 +219,8 @@ pub(super) async fn pull(context: &Context, given: Pull) -> Result<(), Failure> 
     }
     for (key, version, path, content) in pulled {
         let parent = path.parent().unwrap_or(&directory);
-        std::fs::create_dir_all(parent).map_err(|error| {
-            Failure::new(
-                Exit::Failed,
-                format!("cannot create {}: {error}", parent.display()),
-            )
-        })?;
+        std::fs::create_dir_all(parent)
+            .map_err(|error| failed(format!("cannot create {}: {error}", parent.display())))?;
         files::replace(&path, content.as_bytes(), false)?;
         let file = path.display().to_string();
         let json =

@@ -11,6 +11,7 @@ use quorate_server_base::printable::printable;
 use quorate_server_base::replacement::close_to_others;
 
 use crate::input_file::file_name;
+use crate::usage;
 
 /// Hidden names that nobody expects to be pushed.
 const UNMENTIONED: [&str; 4] = [".git", ".gitattributes", ".gitignore", ".gitkeep"];
@@ -18,10 +19,7 @@ const UNMENTIONED: [&str; 4] = [".git", ".gitattributes", ".gitignore", ".gitkee
 const MAX_LINKS: usize = 1_000;
 
 fn unreadable(path: &Path, why: impl std::fmt::Display) -> Failure {
-    Failure::new(
-        Exit::Usage,
-        format!("cannot read {}: {why}", file_name(path)),
-    )
+    usage(format!("cannot read {}: {why}", file_name(path)))
 }
 
 /// The text of a file or of stdin, byte for byte.

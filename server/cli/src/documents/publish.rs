@@ -20,10 +20,10 @@ use super::actions::{Force, Plan};
 use super::caution::InUse;
 use super::status::Waiting;
 use super::{files, key, print_diff, print_warnings, send};
-use crate::Context;
 use crate::admin::Signing;
 use crate::input_file::read_text;
 use crate::output::Format;
+use crate::{Context, usage};
 
 #[derive(Args, Debug)]
 pub struct Publish {
@@ -72,10 +72,6 @@ pub(super) struct Options {
     waiting: Waiting,
     #[command(flatten)]
     signing: Signing,
-}
-
-fn usage(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, why)
 }
 
 pub(super) async fn publish(context: &Context, given: Publish) -> Result<(), Failure> {

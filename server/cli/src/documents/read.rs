@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::{Name, Profiles, files, print_diff, signer, version};
 use crate::admin::{print_signed, query};
 use crate::output::{Field, Format};
-use crate::{Connection, Context};
+use crate::{Connection, Context, usage};
 
 #[derive(Args, Debug)]
 pub struct Get {
@@ -125,7 +125,7 @@ pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
     let key = given.name.key(context)?;
     let is_json = context.printer.format() == Format::Json;
     if !given.effective && !given.profiles.profiles.is_empty() {
-        return Err(Failure::new(Exit::Usage, "--profiles needs --effective"));
+        return Err(usage("--profiles needs --effective"));
     }
     if given.effective {
         let request = ReadConfigRequest {

@@ -22,7 +22,7 @@ use super::reload::{FIRST_ATTEMPTS, Reloader, Verdict};
 use super::{Name, Profiles};
 use crate::admin::answer;
 use crate::reach::first;
-use crate::{Context, seconds};
+use crate::{Context, seconds, usage};
 
 /// Short enough to leave a silent server soon.
 const POLL_WAIT: Duration = Duration::from_secs(10);
@@ -82,8 +82,7 @@ pub(super) async fn watch(context: &Context, given: Watch) -> Result<(), Failure
         host,
         process: format!("{:032x}", fastrand::u128(..)),
         zone: given.zone.clone().unwrap_or_default(),
-        labels: selection::labels(&given.label.join(","))
-            .map_err(|why| Failure::new(Exit::Usage, why))?,
+        labels: selection::labels(&given.label.join(",")).map_err(usage)?,
         ..ConfigListener::default()
     };
     let request = ReadConfigRequest {

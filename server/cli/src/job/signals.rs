@@ -3,9 +3,11 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
+
+use crate::failed;
 
 /// Other signals that people send and that end a process. Any further one ends the job as SIGKILL does.
 const FATAL: [Signal; 5] = [
@@ -53,9 +55,8 @@ impl Signals {
     }
 
     fn add(&mut self, signal: Signal) -> Result<(), Failure> {
-        let stream = unix::signal(SignalKind::from_raw(signal.as_raw())).map_err(|error| {
-            Failure::new(Exit::Failed, format!("cannot catch signals: {error}"))
-        })?;
+        let stream = unix::signal(SignalKind::from_raw(signal.as_raw()))
+            .map_err(|error| failed(format!("cannot catch signals: {error}")))?;
         self.0.push((signal, stream));
         Ok(())
     }

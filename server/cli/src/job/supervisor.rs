@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 
-use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_base::failure::{Failure, no_resources};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitOptions, setsid, wait};
 use tokio::signal::unix::{SignalKind, signal};
@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use super::link::{Link, Order, Report};
 use super::processes::Descendants;
 use super::{GRACE, POLL_INTERVAL, Signals, exit_code};
+use crate::{failed, usage};
 
 /// The first argument of a supervisor. The socket's name and the command follow.
 pub const FLAG: &str = "--supervise-job";
@@ -23,7 +24,7 @@ pub const FLAG: &str = "--supervise-job";
 /// Runs the supervisor with the arguments after [`FLAG`].
 pub fn run(arguments: &[OsString]) -> ExitCode {
     let [socket, program, arguments @ ..] = arguments else {
-        return Failure::new(Exit::Usage, format!("{FLAG} is for internal use")).report();
+        return usage(format!("{FLAG} is for internal use")).report();
     };
     // The name in `top` would be "exe". It is not "quorate", so that `killall quorate` leaves this to clean up.
     drop(std::fs::write("/proc/self/comm", "job-supervisor"));
@@ -41,12 +42,9 @@ pub fn run(arguments: &[OsString]) -> ExitCode {
 async fn supervise(socket: &str, mut command: Command) -> Result<(), Failure> {
     let mut signals = Signals::catch_all()?;
     let mut exits = signal(SignalKind::child()).map_err(no_resources)?;
-    let link = Link::connect(socket).await.map_err(|error| {
-        Failure::new(
-            Exit::Failed,
-            format!("the supervisor cannot reach its parent: {error}"),
-        )
-    })?;
+    let link = Link::connect(socket)
+        .await
+        .map_err(|error| failed(format!("the supervisor cannot reach its parent: {error}")))?;
     let mut job = Supervisor {
         link,
         processes: Descendants::adopt(),

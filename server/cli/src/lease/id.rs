@@ -1,10 +1,11 @@
 //! Lease IDs as people paste them: in hexadecimal from tables, etcdctl and lock keys, or in decimal from JSON.
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::readable::lease_id;
 use quorate_types::input;
 
 use super::super::Context;
+use crate::usage;
 
 /// Generated IDs are longer than this. Shorter ones were chosen by a program, so both readings may well be in use.
 const SHORT: usize = 10;
@@ -63,7 +64,7 @@ impl LeaseId {
         };
         let find = |id| context.call(context.client.lease_time_to_live(id));
         match (find(hexadecimal).await?, find(decimal).await?) {
-            (Some(_), Some(_)) => Err(Failure::new(Exit::Usage, ambiguous(hexadecimal, decimal))),
+            (Some(_), Some(_)) => Err(usage(ambiguous(hexadecimal, decimal))),
             (None, Some(_)) => Ok(decimal),
             (_, None) => Ok(hexadecimal),
         }

@@ -8,9 +8,11 @@ use axum::Router;
 use axum::extract::RawQuery;
 use axum::routing::get;
 use http::StatusCode;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
+
+use crate::failed;
 
 /// How long the browser gets to read its response.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -26,7 +28,7 @@ impl Callback {
             let why = format!(
                 "cannot listen on 127.0.0.1:{port}: {error}; choose another --callback-port"
             );
-            Failure::new(Exit::Failed, why)
+            failed(why)
         };
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
             .await
@@ -72,7 +74,7 @@ impl Callback {
         fields.remove("code").ok_or_else(|| {
             let [error, description] =
                 ["error", "error_description"].map(|name| fields.remove(name).unwrap_or_default());
-            super::failed(format!(
+            failed(format!(
                 "the provider rejected the login: {error} {description}"
             ))
         })

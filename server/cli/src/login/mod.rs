@@ -22,7 +22,7 @@ use url::Url;
 use self::callback::Callback;
 use super::output::Printer;
 use super::reach::no_server;
-use super::{Connection, With};
+use super::{Connection, With, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -132,12 +132,7 @@ async fn post<T: DeserializeOwned>(
     let client = Client::new(tls, Route::Direct);
     for origin in saved::origins(connection) {
         let url = Url::parse(&format!("{origin}/v1/{route}"));
-        let url = url.map_err(|_| {
-            Failure::new(
-                Exit::Usage,
-                "a login needs --endpoints in the form HOST:PORT",
-            )
-        })?;
+        let url = url.map_err(|_| usage("a login needs --endpoints in the form HOST:PORT"))?;
         let timeout = connection.request_timeout.saturating_add(PROVIDER_TIMEOUT);
         let mut request = Request::new(Method::POST, &url)
             .json(&body)
@@ -184,8 +179,4 @@ fn open_browser(url: &Url) {
     let mut browser = Command::new(chosen.unwrap_or_else(|| system.into()));
     browser.arg(url.as_str()).stdin(Stdio::null());
     let _ = browser.stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-}
-
-fn failed(why: String) -> Failure {
-    Failure::new(Exit::Failed, why)
 }

@@ -16,8 +16,7 @@ use quorate_tls::ClientOptions;
 use quorate_types::input;
 use serde::{Deserialize, Serialize};
 
-use super::failed;
-use crate::Connection;
+use crate::{Connection, failed};
 
 /// A saved login, stored as JSON.
 #[derive(Deserialize, PartialEq, Serialize)]

@@ -9,7 +9,6 @@ use std::time::{Duration, SystemTime};
 use chrono::Utc;
 use clap::{ArgGroup, Args};
 use futures::FutureExt;
-use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_base::readable;
 use quorate_timetable::period::{self, Period, TimeZone};
 
@@ -18,7 +17,7 @@ use serde_json::json;
 use self::checks::Firing;
 use super::command::{Lease, Signals};
 use super::output::Format;
-use super::{Context, Ending, date, held, seconds, seconds_or_zero};
+use super::{Context, Ending, date, failed, held, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = concat!("\
 Examples:
@@ -118,7 +117,7 @@ pub(super) async fn run(context: &Context, arguments: OnceArguments) -> Ending {
         // A command that shuts down cleanly exits with 0 without having done its work.
         held::release(&what, run.into_guard()).await;
         let message = format!("{what} was interrupted, so it is not recorded as done");
-        return Err(Failure::new(Exit::Failed, message));
+        return Err(failed(message));
     } else {
         held::finish(&what, &mut signals, run.into_guard(), None).await?;
     }

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::command::Signals;
 use super::kv::standard_input;
 use super::output::bytes;
-use super::{Context, Ending, Required, progress, seconds_or_zero};
+use super::{Context, Ending, Required, progress, seconds_or_zero, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -140,7 +140,7 @@ impl Names {
         if !self.lines {
             return Ok(self.partitions.clone());
         }
-        let unreadable = |why| Failure::new(Exit::Usage, format!("cannot read stdin: {why}"));
+        let unreadable = |why| usage(format!("cannot read stdin: {why}"));
         let (text, mut names) = (standard_input()?, Vec::new());
         for (number, line) in Lines::new(&text).map_err(unreadable)?.numbered() {
             match str::from_utf8(line).map(str::trim) {
@@ -150,7 +150,7 @@ impl Names {
             }
         }
         if names.is_empty() {
-            return Err(Failure::new(Exit::Usage, "stdin has no names"));
+            return Err(usage("stdin has no names"));
         }
         Ok(names)
     }
@@ -231,7 +231,7 @@ async fn save(context: &Context, value: String) -> Result<(), Failure> {
         let message = format!(
             "{name} is missing or invalid: only the command of 'quorate partitions run' can save a checkpoint"
         );
-        Failure::new(Exit::Usage, message)
+        usage(message)
     };
     let variable = |name: &str| std::env::var(name).map_err(|_| invalid(name));
     let group = context.client.partitions(variable(GROUP_VARIABLE)?);

@@ -20,7 +20,7 @@ use super::{file_name, name, print, print_problems, read, read_file, revision, s
 use crate::admin::{Signing, answer, reach_channel};
 use crate::consent::Consent;
 use crate::output::{Format, Printer};
-use crate::{Connection, Ending};
+use crate::{Connection, Ending, failed, usage};
 
 #[derive(Args, Debug)]
 pub struct Options {
@@ -245,7 +245,7 @@ async fn outcome(
     match tokio::time::timeout(timeout, sent).await {
         Ok(Err(status)) if status.code() == ErrorCode::InvalidArgument => {
             print_problems(subject, status.message());
-            Err(Failure::new(Exit::Usage, "nothing was changed"))
+            Err(usage("nothing was changed"))
         }
         Ok(Err(status)) if status.code() == ErrorCode::Conflict => {
             Err(Failure::new(Exit::NotAcquired, status.message()))
@@ -305,7 +305,7 @@ impl Options {
         let warnings = outcome.warnings.len() + previews.sum::<usize>();
         if self.fail_on_warning && warnings > 0 {
             let why = format!("warnings of the dry run: {warnings}; nothing was changed");
-            return Err(Failure::new(Exit::Failed, why));
+            return Err(failed(why));
         }
         ending
     }

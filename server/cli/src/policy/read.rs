@@ -16,7 +16,7 @@ use super::{file_name, name, print, print_problems, read_file};
 use crate::admin::{print_signed, query, service_key};
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer};
-use crate::{Connection, rollout};
+use crate::{Connection, rollout, usage};
 
 #[derive(Args, Debug)]
 pub struct ExplainArguments {
@@ -219,7 +219,7 @@ pub(super) async fn explain(
         path: arguments.path.unwrap_or_default(),
         labels: arguments.labels.into_iter().collect(),
         headers: policy_json::headers(arguments.headers.iter().map(String::as_str))
-            .map_err(|why| Failure::new(Exit::Usage, why))?,
+            .map_err(usage)?,
         unverified: arguments.unverified,
         baggage: quorate_policy::baggage::with_lane("", arguments.lane.as_deref()),
         text: arguments
@@ -312,5 +312,5 @@ pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Result<(),
     if is_valid {
         return Ok(());
     }
-    Err(Failure::new(Exit::Usage, ""))
+    Err(usage(""))
 }

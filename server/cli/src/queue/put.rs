@@ -8,13 +8,14 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use quorate::queue::{ItemOptions, MAX_ITEM_BYTES, Queue};
 use quorate_proto::queue::MAX_ITEMS;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_types::input::{self, text::Lines};
 use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::{Context, Stated, progress, report_count, seconds_or_zero};
 use crate::kv::{MOST_INPUT, standard_input};
+use crate::usage;
 
 /// The most bytes of stdin that are read at a time.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -146,8 +147,4 @@ fn read_chunks(emit: impl Fn(Vec<u8>) -> bool) -> Result<(), String> {
             );
         }
     }
-}
-
-fn usage(message: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, message)
 }

@@ -15,7 +15,7 @@ use quorate_timetable::records::{Outcome, RunState};
 use quorate_types::input;
 
 use super::output::{Field, Format, object, objects};
-use super::{Context, Ending, Required, progress, seconds};
+use super::{Context, Ending, Required, failed, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -127,8 +127,5 @@ async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Resul
         RunState::Done(Outcome::Interrupted) => "was interrupted",
         _ => "failed",
     };
-    Err(Failure::new(
-        Exit::Failed,
-        format!("the run of {name:?} {cause}"),
-    ))
+    Err(failed(format!("the run of {name:?} {cause}")))
 }

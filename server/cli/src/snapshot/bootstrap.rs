@@ -11,7 +11,7 @@ use futures::future::join_all;
 use quorate_server_base::address::{same, split};
 use quorate_server_base::authority::{self, Authority, Holder, certificate};
 use quorate_server_base::dial::{Outgoing, Policy};
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_base::peer_client;
 use quorate_server_base::peer_state::{Peer, query};
 use quorate_server_config::PeerUrl;
@@ -19,6 +19,8 @@ use quorate_server_data_dir::secure::Setup;
 use quorate_tls::Connector;
 use quorate_types::Error;
 use tokio::time::sleep;
+
+use crate::usage;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -75,7 +77,7 @@ impl BootstrapFlags {
         if let (Some(certificates), Some(key)) = (&self.peer_ca_cert_file, &self.peer_ca_key_file) {
             let connector = member_connector(own, certificates, key);
             peer_client::use_tls(Outgoing {
-                connector: connector.map_err(|error| Failure::new(Exit::Usage, error))?,
+                connector: connector.map_err(usage)?,
                 policy: Policy::Always,
                 ..Outgoing::default()
             });

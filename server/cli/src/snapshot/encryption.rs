@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use quorate_server_archive::{Identities, create_private, is_encrypted};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_types::input::text;
 use tempfile::TempDir;
 
 use super::{io_failure, work};
+use crate::usage;
 
 const MAX_IDENTITY_BYTES: usize = 1 << 20;
 
@@ -30,8 +31,7 @@ impl IdentityFlag {
             let text = match &*path.to_string_lossy() {
                 "-" => text::document(std::io::stdin().lock(), MAX_IDENTITY_BYTES),
                 key if key.to_uppercase().contains("AGE-SECRET-KEY-") && !path.exists() => {
-                    return Err(Failure::new(
-                        Exit::Usage,
+                    return Err(usage(
                         "--identity takes the key's file, not the key; use - for stdin",
                     ));
                 }
@@ -39,12 +39,7 @@ impl IdentityFlag {
                     .and_then(|file| text::document(file, MAX_IDENTITY_BYTES)),
             };
             text.and_then(|text| Ok(identities.add(&text)?))
-                .map_err(|why| {
-                    Failure::new(
-                        Exit::Usage,
-                        format!("cannot use --identity {}: {why}", path.display()),
-                    )
-                })?;
+                .map_err(|why| usage(format!("cannot use --identity {}: {why}", path.display())))?;
         }
         Ok(identities)
     }

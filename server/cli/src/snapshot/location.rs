@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::work;
 use crate::output::{Field, Output, Printer};
-use crate::progress;
+use crate::{progress, usage};
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(super) struct ClusterFlag {
@@ -88,8 +88,8 @@ impl Location {
         } else {
             Destination::new(&folder.to_string_lossy())
         };
-        let destination = destination
-            .map_err(|why| Failure::new(Exit::Usage, format!("invalid backup location: {why}")))?;
+        let destination =
+            destination.map_err(|why| usage(format!("invalid backup location: {why}")))?;
         Ok(Self {
             destination,
             identities,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use quorate_proto::log::Document;
 use quorate_server_archive::is_encrypted;
-use quorate_server_base::failure::{Exit, Failure, warn};
+use quorate_server_base::failure::{Failure, warn};
 use quorate_server_catalog::staging::{MARK, SECRETS_WARNING};
 use quorate_server_config::{Config, InitialMember, PeerUrl, ServeArguments};
 use quorate_server_data_dir as data_dir;
@@ -28,6 +28,7 @@ use super::staging::StagingFlags;
 use super::target::TargetFlags;
 use super::work::{self, Cancellation};
 use super::{HashFlag, INTACT_COPY, failure, io_failure, unusable};
+use crate::usage;
 
 /// Keeps revisions well below 2^53, the largest integer that JSON and JavaScript hold exactly.
 const MAX_BUMP: f64 = 1e15;
@@ -308,10 +309,6 @@ impl RestoreArguments {
         })?;
         InitialCluster::of(&config).map_err(usage)
     }
-}
-
-fn usage(message: String) -> Failure {
-    Failure::new(Exit::Usage, message)
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ use tonic::metadata::MetadataValue;
 use super::super::progress;
 use super::super::reach::{Unanswered, exact_members, try_each};
 use super::{FileFormat, SaveArguments, encryption, failure, io_failure, work};
+use crate::usage;
 
 /// How long the next piece may take, once there was a first one.
 const STALLED: Duration = Duration::from_secs(60);
@@ -32,7 +33,7 @@ const STALLED: Duration = Duration::from_secs(60);
 pub(super) async fn save(arguments: &SaveArguments) -> Result<SnapshotSummary, Failure> {
     let (connection, file) = (&arguments.connection, &arguments.file);
     let recipients = Recipients::parse(&arguments.encrypt_to)
-        .map_err(|why| Failure::new(Exit::Usage, format!("invalid --encrypt-to: {why}")))?;
+        .map_err(|why| usage(format!("invalid --encrypt-to: {why}")))?;
     let begin = |server| begin(server, arguments.stale);
     let pieces = try_each(connection, connection.request_timeout, begin).await;
     let pieces = pieces.map_err(

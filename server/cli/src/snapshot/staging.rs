@@ -12,6 +12,7 @@ use quorate_server_base::failure::{Exit, Failure};
 use quorate_server_catalog::{Catalog, staging};
 use quorate_server_config::AuthOptions;
 
+use crate::usage;
 use crate::user::password_in;
 
 /// bcrypt ignores the rest.
@@ -131,8 +132,4 @@ fn digest(documents: &[Document]) -> Vec<u8> {
     sha256(&Vec::from_iter(
         documents.iter().flat_map(|one| sha256(&one.content)),
     ))
-}
-
-fn usage(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, why)
 }

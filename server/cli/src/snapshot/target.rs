@@ -4,11 +4,11 @@ use chrono::{Local, NaiveTime};
 use clap::Args;
 use quorate_server_archive::Target;
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::readable;
 use quorate_types::input;
 
-use crate::date;
+use crate::{date, usage};
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(super) struct TargetFlags {
@@ -43,7 +43,7 @@ impl TargetFlags {
         let message = format!(
             "a relative time would differ among the members; give each of them --to-time {time}"
         );
-        Err(Failure::new(Exit::Usage, message))
+        Err(usage(message))
     }
 }
 

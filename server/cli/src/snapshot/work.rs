@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use quorate_server_base::readable::size;
 use quorate_store::snapshot::{HashCheck, Progress, SnapshotSummary, inspect_snapshot};
 use rustix::process::Signal;
@@ -13,6 +13,7 @@ use rustix::process::Signal;
 use super::super::command::Signals;
 use super::super::{Ending, progress};
 use super::failure;
+use crate::failed;
 
 /// Such as `saving: 40% of 2GiB`.
 pub(super) fn describe(action: &str, progress: Option<Progress>) -> String {
@@ -69,7 +70,7 @@ impl Cancellation {
             biased;
             signal = self.signals.next() => {
                 self.caught = Some(signal);
-                Err(Failure::new(Exit::Failed, "interrupted; nothing was written"))
+                Err(failed("interrupted; nothing was written"))
             }
             result = Box::pin(work) => result,
         }

@@ -21,7 +21,7 @@ use quorate_store::revision_after_recovery;
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
 use super::reach::{connect, first};
-use super::{Connection, Group};
+use super::{Connection, Group, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -111,12 +111,7 @@ pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(
                     at_revision: at_revision.unwrap_or(0),
                     force,
                 };
-                let rejected = |why| {
-                    Failure::new(
-                        Exit::Failed,
-                        format!("not promoted (failed_precondition): {why}"),
-                    )
-                };
+                let rejected = |why| failed(format!("not promoted (failed_precondition): {why}"));
                 check(&promotion, status)
                     .map(|()| promotion)
                     .map_err(rejected)
@@ -160,7 +155,7 @@ async fn require_one_cluster(connection: &Connection) -> Result<(), Failure> {
         let message = format!(
             "{one} and {other} belong to different clusters (invalid_argument); give --endpoints those of one cluster"
         );
-        return Err(Failure::new(Exit::Usage, message));
+        return Err(usage(message));
     }
     Ok(())
 }
@@ -187,7 +182,7 @@ async fn reach(
         found => found?,
     };
     let unsupported = "the server cannot be a standby (unimplemented): it is not Quorate";
-    found.ok_or_else(|| Failure::new(Exit::Failed, unsupported))
+    found.ok_or_else(|| failed(unsupported))
 }
 
 async fn within<T>(

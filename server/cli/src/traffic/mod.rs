@@ -8,12 +8,12 @@ use std::time::Duration;
 use clap::Args;
 use quorate_proto::v1::{TrafficQuery, TrafficResponse};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::Failure;
 use serde::Serialize;
 
 use super::admin::{query, service_key};
 use super::output::Printer;
-use super::{Connection, seconds};
+use super::{Connection, failed, seconds};
 
 /// A listing of instances does not wait longer than this for their traffic.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -88,5 +88,5 @@ pub(super) async fn ejected(connection: &Connection, service: &str) -> Vec<Strin
 
 fn print_json(printer: &Printer, document: &impl Serialize) -> Result<(), Failure> {
     let value = serde_json::to_value(document);
-    printer.json(&value.map_err(|error| Failure::new(Exit::Failed, error))?)
+    printer.json(&value.map_err(failed)?)
 }
