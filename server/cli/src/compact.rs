@@ -55,12 +55,8 @@ pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Resul
                  {current}, or use --all"
         )));
     }
-    arguments
-        .consent
-        .confirm(&format!(
-            "Discard the history before revision {revision}, for good?"
-        ))
-        .await?;
+    let question = format!("Discard the history before revision {revision}, for good?");
+    arguments.consent.confirm(&question).await?;
     // An empty store is at revision 1, so nothing is older.
     let compacted = match revision {
         ..=1 => false,

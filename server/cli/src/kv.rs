@@ -144,10 +144,8 @@ pub struct DelArguments {
 pub(super) async fn del(context: &Context, arguments: DelArguments) -> Ending {
     let key = arguments.key.as_str();
     let deleted = if arguments.prefix {
-        arguments
-            .consent
-            .confirm(&format!("Delete all keys that start with {key:?}?"))
-            .await?;
+        let question = format!("Delete all keys that start with {key:?}?");
+        arguments.consent.confirm(&question).await?;
         context.call(context.client.delete_prefix(key)).await?
     } else {
         context.call(context.client.delete(key)).await?

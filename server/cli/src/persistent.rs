@@ -163,10 +163,8 @@ fn add(Addition { instance, probe }: Addition, connection: &Connection) -> Resul
 }
 
 fn row(one: v1::PersistentInstance) -> Vec<Value> {
-    let (service, instance) = (
-        one.service.unwrap_or_default(),
-        one.instance.unwrap_or_default(),
-    );
+    let service = one.service.unwrap_or_default();
+    let instance = one.instance.unwrap_or_default();
     let interval = one.probe.as_ref().map(|probe| probe.interval_ms);
     let probe = one.probe.and_then(|probe| probe.kind).map(kind_text);
     vec![

@@ -213,10 +213,8 @@ async fn list(
 }
 
 fn row(entry: v1::QuotaUse) -> Option<Vec<Value>> {
-    let (subject, quota) = (
-        Subject::of(entry.subject.as_ref()).ok()?,
-        entry.quota.unwrap_or_default(),
-    );
+    let subject = Subject::of(entry.subject.as_ref()).ok()?;
+    let quota = entry.quota.unwrap_or_default();
     let mut row = vec![json!(subject.kind()), json!(subject.name())];
     row.extend(Resource::ALL.map(|resource| {
         let amounts = [entry.used, quota.limits]

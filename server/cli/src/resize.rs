@@ -75,10 +75,8 @@ pub(super) async fn run(arguments: ResizeArguments) -> Result<(), Failure> {
             return Err(usage(why));
         }
     }
-    let (deployed, signature) = (
-        arguments.from.into_iter().collect(),
-        arguments.signing.into(),
-    );
+    let deployed = arguments.from.into_iter().collect();
+    let signature = arguments.signing.into();
     let resizing = to_sizes(&arguments.connection, sizes, deployed, signature);
     match timeout(arguments.timeout, resizing).await {
         Ok(finished) => finished,

@@ -161,10 +161,8 @@ pub struct InstancesArguments {
 
 pub(super) async fn instances(with: With<InstancesArguments>) -> Result<(), Failure> {
     let connection = with.connection.clone();
-    let (service, selector) = (
-        with.arguments.service.clone(),
-        with.arguments.select.join(","),
-    );
+    let service = with.arguments.service.clone();
+    let selector = with.arguments.select.join(",");
     with.run_configured(
         |client| client.selector(&service, &selector),
         async |context, arguments| {

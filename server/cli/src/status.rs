@@ -99,10 +99,8 @@ fn held_version(cluster: &ClusterView) -> Option<u32> {
 fn links_summary(cluster: &ClusterView) -> Option<String> {
     let mut summary = format!("region: {}", cluster.region()?.0);
     for import in cluster.imports() {
-        let (state, lag) = (
-            LinkState::of(&import).name(),
-            duration(Duration::from_millis(import.lag_ms)),
-        );
+        let state = LinkState::of(&import).name();
+        let lag = duration(Duration::from_millis(import.lag_ms));
         summary += &format!(
             "; link from {}: {state}, {} copies, lag {lag}",
             import.region, import.copies

@@ -370,10 +370,8 @@ fn overrides(story: &InstanceStory) -> impl Iterator<Item = Entry> {
             at_ms,
             user,
         } = one.signature.unwrap_or_default();
-        let (effect, target) = (
-            effect_text(one.effect),
-            target_text(&one.target.unwrap_or_default()),
-        );
+        let effect = effect_text(one.effect);
+        let target = target_text(&one.target.unwrap_or_default());
         let signed: String = [(", user ", user), (", by ", by), (": ", why)]
             .iter()
             .filter(|(_, text)| !text.is_empty())

@@ -395,10 +395,8 @@ impl Config {
         if self.timing.heartbeat.is_zero() {
             return Err("'heartbeat-interval' must be at least 1ms".to_owned());
         }
-        let (least, most) = (
-            self.timing.heartbeat.saturating_mul(5),
-            Duration::from_secs(50),
-        );
+        let least = self.timing.heartbeat.saturating_mul(5);
+        let most = Duration::from_secs(50);
         if !(least..=most).contains(&self.timing.election) {
             return Err(
                 "'election-timeout' must be at least five times 'heartbeat-interval' and at most 50s".to_owned(),

@@ -232,10 +232,8 @@ impl<'a> Copier<'a> {
             )
         };
         self.report.send_if_modified(|last| {
-            let (before, now) = (
-                last.as_ref().map(problems).unwrap_or_default(),
-                problems(&report),
-            );
+            let before = last.as_ref().map(problems).unwrap_or_default();
+            let now = problems(&report);
             now.difference(&before).for_each(warn);
             if now.is_empty() && !before.is_empty() {
                 warn("no problem remains");

@@ -168,10 +168,8 @@ impl Session<'_> {
 
     /// Accepts an empty destination, or an earlier state of the source.
     async fn begin_without_position(&self) -> Result<(i64, Option<i64>), Stop> {
-        let (head, revision) = (
-            self.mirror.source_revision(self.source, 0).await?,
-            self.revision.get(),
-        );
+        let head = self.mirror.source_revision(self.source, 0).await?;
+        let revision = self.revision.get();
         let (mut keys, mut last_put) = (Scan::new(self.etcd, revision, false), 0);
         while let Some(kv) = keys.next().await? {
             last_put = last_put.max(kv.mod_revision);

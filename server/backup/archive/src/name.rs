@@ -147,11 +147,9 @@ impl fmt::Display for LogName {
             revision,
             ..
         } = self;
-        let (folder, from, until) = (
-            log_folder(self.cluster_id),
-            time(self.from_ms),
-            time(self.until_ms),
-        );
+        let folder = log_folder(self.cluster_id);
+        let from = time(self.from_ms);
+        let until = time(self.until_ms);
         write!(
             f,
             "{folder}{history:016x}-{first:012}-{last:012}-r{revision}-{from}-{until}.log"

@@ -64,11 +64,9 @@ impl Range {
             own.all(|range| range.last_index() < log.last)
         });
         for range in &mut ranges {
-            let (cluster_id, last, until_ms) = (
-                range.first().cluster_id,
-                range.last_index(),
-                range.until_ms(),
-            );
+            let cluster_id = range.first().cluster_id;
+            let last = range.last_index();
+            let until_ms = range.until_ms();
             let is_later = |log: &LogName| {
                 log.cluster_id == cluster_id && log.last > last && log.until_ms > until_ms
             };

@@ -73,13 +73,8 @@ pub(super) async fn apply(
     let changes = diff(&current.values, wanted);
     let deletions = changes.iter().filter(|change| change.new.is_none()).count();
     if deletions > 1 && !options.dry_run {
-        options
-            .consent
-            .confirm(&format!(
-                "Delete {deletions} keys under {:?}?",
-                current.prefix
-            ))
-            .await?;
+        let question = format!("Delete {deletions} keys under {:?}?", current.prefix);
+        options.consent.confirm(&question).await?;
     }
     let mut revision = current.revision;
     if !changes.is_empty() {

@@ -126,12 +126,8 @@ pub(super) async fn push(context: &Context, given: Push) -> Result<(), Failure> 
         if undoes && !given.overwrite {
             consent.require().await?;
         } else if !pruned.is_empty() {
-            consent
-                .confirm(&format!(
-                    "Delete the documents without a file ({})?",
-                    pruned.len()
-                ))
-                .await?;
+            let question = format!("Delete the documents without a file ({})?", pruned.len());
+            consent.confirm(&question).await?;
         }
     }
     // A dry run still shows its diffs.

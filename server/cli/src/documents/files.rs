@@ -76,10 +76,8 @@ pub(super) fn below(directory: &Path) -> Result<Tree, Failure> {
         let is_volume = directory.join("..data").is_symlink();
         for entry in fs::read_dir(&directory).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let (own, path) = (
-                entry.file_name().to_string_lossy().into_owned(),
-                entry.path(),
-            );
+            let own = entry.file_name().to_string_lossy().into_owned();
+            let path = entry.path();
             let name = format!("{prefix}{own}");
             let skip = |why: &str| warn(format!("skipped {}, {why}", printable(&name, 300)));
             if UNMENTIONED.contains(&own.as_str())

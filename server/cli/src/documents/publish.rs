@@ -285,10 +285,8 @@ fn outcome(change: &ConfigChange, is_dry_run: bool) -> String {
         ConfigVersionState::Releasing => "being released",
         _ => "current",
     };
-    let (name, version) = (
-        full_name(&change.document.clone().unwrap_or_default()),
-        change.version,
-    );
+    let name = full_name(&change.document.clone().unwrap_or_default());
+    let version = change.version;
     match (change.is_new, is_dry_run) {
         (false, _) => format!("{name}: unchanged; version {version} is {state}"),
         (true, false) => format!("{name}: version {version} is {state}"),

@@ -196,12 +196,8 @@ pub(super) async fn run(context: &Context, arguments: Required<PartitionsCommand
             report(named.group, "resumed")?;
         }
         PartitionsCommand::Delete { group, consent } => {
-            consent
-                .confirm(&format!(
-                    "Delete group {:?} with its checkpoints?",
-                    group.name
-                ))
-                .await?;
+            let question = format!("Delete group {:?} with its checkpoints?", group.name);
+            consent.confirm(&question).await?;
             context.call(Box::pin(group.open(context).delete())).await?;
             report(group, "deleted")?;
         }

@@ -87,10 +87,8 @@ pub(super) async fn get(
     revision: u64,
     effective: bool,
 ) -> Result<(), Failure> {
-    let (found, name) = (
-        fetch(connection, &service, revision).await?,
-        name(Some(&service)),
-    );
+    let found = fetch(connection, &service, revision).await?;
+    let name = name(Some(&service));
     let printer = Printer::new(connection.output);
     match &found.document {
         _ if printer.format() == Format::Json => {

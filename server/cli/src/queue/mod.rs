@@ -235,9 +235,8 @@ pub(super) async fn run(context: &Context, arguments: Required<QueueCommand>) ->
             } else {
                 "items"
             };
-            consent
-                .confirm(&format!("Delete the {items} of queue {:?}?", name.queue))
-                .await?;
+            let question = format!("Delete the {items} of queue {:?}?", name.queue);
+            consent.confirm(&question).await?;
             let queue = name.open(context);
             let deleted = if dead_letters {
                 context.call(queue.purge_dead_letters()).await?

@@ -243,10 +243,8 @@ async fn follow_probe(
     proxied: Option<Proxied>,
 ) -> Infallible {
     let program = proxied.map(|proxied| proxied.program.to_string());
-    let (address, interval) = (
-        program.as_deref().unwrap_or(registered.address()),
-        Duration::from_millis(probe.interval_ms.into()),
-    );
+    let address = program.as_deref().unwrap_or(registered.address());
+    let interval = Duration::from_millis(probe.interval_ms.into());
     let check = async || {
         if let Some(Proxied { proxy, .. }) = proxied {
             let connected = TcpStream::connect(proxy).await;

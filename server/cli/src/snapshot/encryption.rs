@@ -66,11 +66,9 @@ pub(super) async fn decrypted(
     if !is_encrypted(file) {
         return Ok(file.to_owned());
     }
-    let (from, to, identities) = (
-        file.to_owned(),
-        scratch.join("decrypted.db"),
-        identities.clone(),
-    );
+    let from = file.to_owned();
+    let to = scratch.join("decrypted.db");
+    let identities = identities.clone();
     let done = work::blocking("decrypting", move |_| {
         identities.decrypt(
             &mut BufReader::new(File::open(&from)?),

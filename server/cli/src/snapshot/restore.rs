@@ -276,10 +276,8 @@ impl RestoreArguments {
     /// The source of ids that no other cluster has: the one the snapshot is from may still run.
     fn token(&self, summary: &SnapshotSummary, index: Option<u64>) -> String {
         let derived = || format!("restored {} {:016x}", summary.revision, summary.hash);
-        let (mut token, bump) = (
-            self.initial_cluster_token.clone().unwrap_or_else(derived),
-            self.bump(),
-        );
+        let mut token = self.initial_cluster_token.clone().unwrap_or_else(derived);
+        let bump = self.bump();
         // Members that were restored to different states must not form one cluster.
         if bump != RevisionBump::default() {
             token += &format!(" bumped {} {}", bump.amount, bump.mark_compacted);

@@ -128,10 +128,8 @@ impl Variables<'_> {
                     .unwrap_or_else(|| "quorate".to_owned()),
             });
         }
-        let (full, relative) = (
-            "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-        );
+        let full = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+        let relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
         let ecs = self
             .get(relative)
             .map(|path| format!("http://169.254.170.2{path}"));
