@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
 use super::reach::{first, no_quorum};
-use super::{Connection, failed};
+use super::{Connection, Ending, failed};
 
 /// The audit information that is recorded with a change.
 #[derive(Args, Clone, Debug)]
@@ -99,7 +99,7 @@ pub(super) async fn submit(admin: &Admin, what: What, signing: Signing) -> Resul
 }
 
 /// `quorate audit`.
-pub(super) async fn audit(connection: Connection) -> Result<(), Failure> {
+pub(super) async fn audit(connection: Connection) -> Ending<()> {
     let (admin, _) = reach(&connection).await?;
     let records = match admin.decisions(DecisionsRequest {}).await {
         Err(status) if status.code() == ErrorCode::PermissionDenied => None,

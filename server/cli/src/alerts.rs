@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::admin::{Signing, once, once_with, query};
 use super::auth::warn_if_filtered;
 use super::output::{Format, Printer};
-use super::{Connection, Group, failure, progress};
+use super::{Connection, Ending, Group, failure, progress};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -86,7 +86,7 @@ fn with_unit(text: &str) -> Result<Duration, quorate_types::Error> {
     input::duration(text, None)
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending<()> {
     let connection = &connection;
     match action.unwrap_or(Action::List) {
         Action::List => {

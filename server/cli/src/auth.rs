@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::admin::answer;
 use super::output::{Format, Printer};
 use super::reach::first;
-use super::{Connection, Required, With, role};
+use super::{Connection, Ending, Required, With, role};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -41,7 +41,7 @@ pub enum AuthCommand {
     Whoami,
 }
 
-pub(super) async fn run(command: With<Required<AuthCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<AuthCommand>>) -> Ending<()> {
     let server = Server::reach(&command.connection).await?;
     match command.arguments.action {
         AuthCommand::Enable => {
@@ -92,7 +92,7 @@ async fn enable(server: &Server) -> Result<(), Failure> {
     server.within_timeout(enabling).await.map(drop)
 }
 
-async fn whoami(server: &Server) -> Result<(), Failure> {
+async fn whoami(server: &Server) -> Ending<()> {
     let request = WhoAmIRequest {};
     let me = server.call(Admin::who_am_i, request).await?;
     if server.printer.format() == Format::Json {
@@ -165,7 +165,7 @@ impl Server {
     }
 
     /// Ends a command with a sentence, or with a JSON document.
-    pub(super) fn done(&self, sentence: &str, document: &Value) -> Result<(), Failure> {
+    pub(super) fn done(&self, sentence: &str, document: &Value) -> Ending<()> {
         self.printer.step(&[sentence], document)
     }
 }

@@ -3,11 +3,10 @@
 use clap::Subcommand;
 use quorate_proto::v1::{ClusterVersionRequest, HoldClusterVersionRequest};
 use quorate_server_admin::Admin;
-use quorate_server_base::failure::Failure;
 
-use super::Group;
 use super::output::Printer;
 use super::reach::first;
+use super::{Ending, Group};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -27,7 +26,7 @@ pub enum Change {
     Release,
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Change>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Change>) -> Ending<()> {
     let query = |channel: Admin| async move {
         match action {
             None => channel.cluster_version(ClusterVersionRequest {}).await,

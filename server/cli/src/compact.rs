@@ -8,7 +8,7 @@ use quorate_store::EtcdError;
 use serde_json::json;
 
 use super::reach::first;
-use super::{Context, admin, failure, progress, usage};
+use super::{Context, Ending, admin, failure, progress, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub struct CompactArguments {
     consent: crate::consent::Consent,
 }
 
-pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, arguments: CompactArguments) -> Ending<()> {
     // Every linearizable read returns the cluster's current revision.
     let any_key = RangeOptions::key("\0").count_only();
     let current = context.call(context.client.range(any_key)).await?.revision;

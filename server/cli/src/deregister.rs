@@ -10,7 +10,7 @@ use quorate_types::input;
 use super::admin::Signing;
 use super::output::Printer;
 use super::registry_calls::{call, explain, key};
-use super::{Connection, failed, usage};
+use super::{Connection, Ending, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -39,7 +39,7 @@ pub struct DeregisterArguments {
     connection: Connection,
 }
 
-pub(super) async fn run(arguments: DeregisterArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: DeregisterArguments) -> Ending<()> {
     let (connection, service) = (&arguments.connection, &arguments.service);
     let targets = find(&arguments).await?;
     // Checked first, so that an address is removed as a whole or not at all.

@@ -17,7 +17,7 @@ use super::admin::{Signing, once, query, reach_channel, service_key};
 use super::auth::warn_if_filtered;
 use super::input_file::{file_name, read_text};
 use super::output::{Format, Printer};
-use super::{Connection, Group, usage};
+use super::{Connection, Ending, Group, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,7 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending<()> {
     match action.unwrap_or(Action::List) {
         Action::List => list(&connection).await,
         Action::Apply {

@@ -37,7 +37,7 @@ pub struct GetArguments {
     keys_only: bool,
 }
 
-pub(super) async fn get(context: &Context, arguments: GetArguments) -> Result<(), Failure> {
+pub(super) async fn get(context: &Context, arguments: GetArguments) -> Ending<()> {
     let key = arguments.key.as_str();
     let (range, missing) = if arguments.prefix {
         (RangeOptions::prefix(key), "no keys found with prefix")
@@ -96,7 +96,7 @@ pub struct PutArguments {
     lease: Option<LeaseId>,
 }
 
-pub(super) async fn put(context: &Context, arguments: PutArguments) -> Result<(), Failure> {
+pub(super) async fn put(context: &Context, arguments: PutArguments) -> Ending<()> {
     let value = match arguments.value.as_str() {
         "-" => standard_input()?,
         value => value.as_bytes().to_vec(),
@@ -172,7 +172,7 @@ pub struct WatchArguments {
     revision: Option<i64>,
 }
 
-pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Result<(), Failure> {
+pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Ending<()> {
     let mut signals = Signals::catch()?;
     let mut options = WatchOptions::new();
     if arguments.prefix {

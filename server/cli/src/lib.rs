@@ -385,7 +385,9 @@ pub enum ClientCommand {
 }
 
 /// How a client command ends.
-pub type Ending = Result<ExitCode, Failure>;
+///
+/// `Ending<()>` is that of a command whose success always has the code 0.
+pub type Ending<T = ExitCode> = Result<T, Failure>;
 
 /// Runs a client command to its end.
 pub fn run(command: ClientCommand) -> ExitCode {
@@ -484,10 +486,7 @@ impl<A: Args> With<A> {
         }
     }
     /// Runs a command on a client of its own, and closes that whatever happened.
-    pub async fn run<T>(
-        self,
-        command: impl AsyncFnOnce(&Context, A) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+    pub async fn run<T>(self, command: impl AsyncFnOnce(&Context, A) -> Ending<T>) -> Ending<T> {
         self.run_configured(|builder| builder, command).await
     }
 
@@ -495,8 +494,8 @@ impl<A: Args> With<A> {
     pub async fn run_configured<T>(
         self,
         configure: impl FnOnce(quorate::Builder) -> quorate::Builder,
-        command: impl AsyncFnOnce(&Context, A) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        command: impl AsyncFnOnce(&Context, A) -> Ending<T>,
+    ) -> Ending<T> {
         let connection = self.connection;
         let builder = connection.builder().namespace(&connection.namespace);
         let client = configure(builder)

@@ -19,7 +19,7 @@ use serde_json::json;
 use super::admin::{once, once_with};
 use super::input_file::read_text;
 use super::output::{Field, Format, Printer};
-use super::{Connection, Signed, progress, seconds, seconds_or_zero};
+use super::{Connection, Ending, Signed, progress, seconds, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -123,7 +123,7 @@ pub struct ImportArguments {
     no_wait: bool,
 }
 
-pub(super) async fn run(arguments: Signed<Action>) -> Result<(), Failure> {
+pub(super) async fn run(arguments: Signed<Action>) -> Ending<()> {
     let Signed {
         action,
         signing,
@@ -282,7 +282,7 @@ async fn until_up(connection: &Connection, region: &str) -> Result<LinkImport, F
     progress::during(|| format!("waiting for the services of {region}"), wait).await
 }
 
-fn print(connection: &Connection, links: &Links) -> Result<(), Failure> {
+fn print(connection: &Connection, links: &Links) -> Ending<()> {
     let printer = Printer::new(connection.output);
     if !links.unreachable.is_empty() {
         let members = printable(&links.unreachable.join(", "), usize::MAX).to_string();

@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::output::bytes;
 use super::reach::first;
 use super::scan::Scan;
-use super::{Context, failed};
+use super::{Context, Ending, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -96,7 +96,7 @@ struct Contender<'a> {
     blocked_by: Option<&'a Key>,
 }
 
-pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, arguments: LocksArguments) -> Ending<()> {
     let name = arguments.name.as_deref().unwrap_or_default();
     let is_exact = arguments.name.is_some() && !arguments.prefix;
     let prefix = format!("{name}{}", if is_exact { "/" } else { "" });

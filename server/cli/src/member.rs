@@ -22,7 +22,7 @@ use tokio::time::timeout;
 use super::output::{Format, Printer};
 use super::reach::{self, Unanswered};
 use super::survey::member_statuses;
-use super::{Connection, Required, With, usage};
+use super::{Connection, Ending, Required, With, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -85,7 +85,7 @@ pub struct Named {
     member: String,
 }
 
-pub(super) async fn run(arguments: Required<MemberCommand>) -> Result<(), Failure> {
+pub(super) async fn run(arguments: Required<MemberCommand>) -> Ending<()> {
     match arguments.action {
         MemberCommand::List(connection) => match Cluster::try_reach(&connection).await {
             Ok(cluster) => cluster.print().await?,

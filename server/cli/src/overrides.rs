@@ -12,7 +12,7 @@ use quorate_types::input;
 
 use super::admin::{decide, print_signed};
 use super::registry_calls::call;
-use super::{Connection, Signed};
+use super::{Connection, Ending, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -71,7 +71,7 @@ pub struct Target {
     zone: Option<String>,
 }
 
-pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Result<(), Failure> {
+pub(super) async fn run(arguments: Signed<OverrideCommand>) -> Ending<()> {
     let connection = &arguments.connection;
     let read = |target: Target| OverrideTarget {
         namespace: match (&target.service, &*connection.namespace) {

@@ -15,7 +15,7 @@ use super::admin::{decide, reach, submit};
 use super::output::{Format, Printer};
 use super::register::instance::{InstanceArguments, ProbeArguments};
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, discover, key, out_of_service};
-use super::{Connection, Signed};
+use super::{Connection, Ending, Signed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -62,7 +62,7 @@ const COLUMNS: [&str; 6] = [
     "interval_ms",
 ];
 
-pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Result<(), Failure> {
+pub(super) async fn run(arguments: Signed<PersistentCommand>) -> Ending<()> {
     let connection = &arguments.connection;
     let printer = Printer::new(connection.output);
     let what = match arguments.action {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Signing, once};
 use super::output::{Format, Printer};
-use super::{Connection, Group, failure};
+use super::{Connection, Ending, Group, failure};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -105,7 +105,7 @@ impl Target {
     }
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending<()> {
     match action {
         None => list(&connection, None, None).await,
         Some(Action::List { kind, name }) => list(&connection, kind, name).await,

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::plan::{Group, State, Step};
 use super::admin::Signing;
-use super::{Connection, reach, seconds, usage};
+use super::{Connection, Ending, reach, seconds, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,7 @@ fn group_size(text: &str) -> Result<(String, u32), String> {
     }
 }
 
-pub(super) async fn run(arguments: ResizeArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: ResizeArguments) -> Ending<()> {
     let mut sizes = BTreeMap::new();
     for (name, size) in arguments.groups {
         if sizes.insert(name.clone(), size).is_some() {

@@ -26,7 +26,7 @@ use tonic::metadata::MetadataValue;
 
 use super::auth::{ROOT, Server};
 use super::output::Format;
-use super::{Connection, Required, With, usage};
+use super::{Connection, Ending, Required, With, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -157,7 +157,7 @@ pub struct Services {
     all_namespaces: bool,
 }
 
-pub(super) async fn run(command: With<Required<RoleCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<RoleCommand>>) -> Ending<()> {
     let connection = &command.connection;
     let server = &Server::reach(connection).await?;
     let (role, outcome) = match command.arguments.action {
@@ -252,7 +252,7 @@ pub(super) async fn run(command: With<Required<RoleCommand>>) -> Result<(), Fail
     server.done(&format!("Role {role} {outcome}"), &json!({"role": role}))
 }
 
-async fn get(server: &Server, name: String) -> Result<(), Failure> {
+async fn get(server: &Server, name: String) -> Ending<()> {
     let role = rights(server, name).await?;
     match server.printer.format() {
         Format::Json => server.printer.json(&document(&role)),

@@ -19,7 +19,7 @@ use super::admin::{Signing, once, query, service_key};
 use super::auth::warn_if_filtered;
 use super::consent::Consent;
 use super::output::{Format, Printer};
-use super::{Connection, Group, failed, progress, seconds};
+use super::{Connection, Ending, Group, failed, progress, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -91,7 +91,7 @@ pub struct Shift {
     consent: Consent,
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending<()> {
     let consent = match &action {
         Some(Action::Promote { shift, .. } | Action::Abort(shift)) => shift.consent,
         _ => Consent::default(),
@@ -168,7 +168,7 @@ pub(super) async fn get(connection: &Connection, service: &ServiceKey) -> Result
     Box::pin(query(connection, Admin::get_rollout, request)).await
 }
 
-async fn list(connection: &Connection) -> Result<(), Failure> {
+async fn list(connection: &Connection) -> Ending<()> {
     let namespace = connection.namespace.clone();
     let request = ListRolloutsRequest { namespace };
     let listed = query(connection, Admin::list_rollouts, request).await?;
@@ -197,7 +197,7 @@ async fn follow(
     printer: &Printer,
     service: &ServiceKey,
     mut rollout: Rollout,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let mut from = rollout.events.len().saturating_sub(1);
     loop {
         for index in from..rollout.events.len() {

@@ -20,7 +20,7 @@ use super::command::Signals;
 use super::output::Format;
 use super::registry_calls::{discover, key, out_of_service};
 use super::traffic::ejected;
-use super::{Connection, Context, With, edge_state, http_api};
+use super::{Connection, Context, Ending, With, edge_state, http_api};
 
 /// Longer than the server waits for a member that is down.
 const LINKS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -38,10 +38,7 @@ by a route of the policy. PROBLEMS has the same problems as 'quorate doctor' and
 instances, or calls that fail. If links copy instances from other regions, the column COPIES counts them; the other columns are \
 of this region alone.";
 
-pub(super) async fn services(
-    context: &Context,
-    arguments: ServicesArguments,
-) -> Result<(), Failure> {
+pub(super) async fn services(context: &Context, arguments: ServicesArguments) -> Ending<()> {
     let connection = &context.connection;
     let namespace = if arguments.all_namespaces {
         "*"
@@ -159,7 +156,7 @@ pub struct InstancesArguments {
     select: Vec<String>,
 }
 
-pub(super) async fn instances(with: With<InstancesArguments>) -> Result<(), Failure> {
+pub(super) async fn instances(with: With<InstancesArguments>) -> Ending<()> {
     let connection = with.connection.clone();
     let service = with.arguments.service.clone();
     let selector = with.arguments.select.join(",");
@@ -283,7 +280,7 @@ fn row(instance: &Instance, format: Format) -> Vec<Value> {
     ]
 }
 
-async fn watch(context: &Context, service: &str) -> Result<(), Failure> {
+async fn watch(context: &Context, service: &str) -> Ending<()> {
     let mut signals = Signals::catch()?;
     let mut events = context
         .client

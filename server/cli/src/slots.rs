@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::admin::{Signing, answer, reach};
 use super::output::Printer;
-use super::{Connection, member, progress, seconds_or_zero};
+use super::{Connection, Ending, member, progress, seconds_or_zero};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -70,7 +70,7 @@ enum SlotsCommand {
     },
 }
 
-pub(super) async fn run(arguments: SlotsArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: SlotsArguments) -> Ending<()> {
     let connection = &arguments.connection;
     let (admin, mut slots) = reach(connection).await?;
     if let Some(command) = &arguments.change {

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::auth::Server;
 use super::output::Field;
-use super::{Required, With, failed};
+use super::{Ending, Required, With, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -49,7 +49,7 @@ pub struct Mapping {
     role: String,
 }
 
-pub(super) async fn run(command: With<Required<SsoCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<SsoCommand>>) -> Ending<()> {
     let server = Server::reach(&command.connection).await?;
     let admin = &server.admin;
     match command.arguments.action {

@@ -11,14 +11,14 @@ use quorate_proto::v1::{
 };
 use quorate_server_base::address;
 use quorate_server_base::authority::{DAY, JoinToken};
-use quorate_server_base::failure::{Failure, warn};
+use quorate_server_base::failure::warn;
 use quorate_server_base::readable::duration;
 use quorate_server_config::{PeerUrl, Role};
 use serde_json::json;
 
 use super::cert::{call, reach};
 use super::output::{Field, Printer};
-use super::{Connection, Required, With, seconds};
+use super::{Connection, Ending, Required, With, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -88,7 +88,7 @@ fn roles() -> PossibleValuesParser {
     PossibleValuesParser::new(members.chain([edge]))
 }
 
-pub(super) async fn run(command: With<Required<TokenCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<TokenCommand>>) -> Ending<()> {
     let connection = &command.connection;
     let (server, _) = reach(connection).await?;
     let tokens = match command.arguments.action {
@@ -134,7 +134,7 @@ fn print_token(
     created: v1::CreateJoinTokenResponse,
     arguments: &CreateArguments,
     connection: &Connection,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let given: Vec<_> = arguments.address.iter().map(ToString::to_string).collect();
     let record = created.token.unwrap_or_default();
     let token = JoinToken {

@@ -21,7 +21,7 @@ use serde_json::json;
 use super::auth::Server;
 use super::output::Format;
 use super::registry_calls::key;
-use super::{Required, With, role, usage};
+use super::{Ending, Required, With, role, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -105,7 +105,7 @@ pub struct FirstPassword {
     no_password: bool,
 }
 
-pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<UserCommand>>) -> Ending<()> {
     let server = &Server::reach(&command.connection).await?;
     let done = |sentence: String, user: String, role: String| {
         server.done(&sentence, &json!({"user": user, "role": role}))
@@ -200,7 +200,7 @@ pub(super) async fn run(command: With<Required<UserCommand>>) -> Result<(), Fail
     }
 }
 
-async fn get(server: &Server, name: String, detail: bool) -> Result<(), Failure> {
+async fn get(server: &Server, name: String, detail: bool) -> Ending<()> {
     let request = AuthUserGetRequest { name: name.clone() };
     let names = server.call(Admin::user_get, request).await?.roles;
     let external = external(server, &name).await?;

@@ -10,7 +10,7 @@ use quorate::{Error, ErrorCode};
 use quorate_server_base::failure::{Exit, Failure};
 use tokio::time::{sleep, timeout};
 
-use super::{Connection, denial, failed, reach, seconds};
+use super::{Connection, Ending, denial, failed, reach, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +43,7 @@ pub struct WaitArguments {
     connection: Connection,
 }
 
-pub(super) async fn run(arguments: WaitArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: WaitArguments) -> Ending<()> {
     let has_passed = arguments.once.as_ref().is_some_and(|file| file.exists());
     let dialer = arguments.connection.dialer()?;
     let mut why = String::new();

@@ -21,7 +21,7 @@ use serde_json::Value;
 use super::output::Printer;
 use super::registry_calls::{OUT_OF_SERVICE, PENDING, explain};
 use super::services::links;
-use super::{Connection, admin, edge_state};
+use super::{Connection, Ending, admin, edge_state};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -62,7 +62,7 @@ const COLUMNS: [&str; 8] = [
     "meaning",
 ];
 
-pub(super) async fn run(arguments: WhyArguments) -> Result<(), Failure> {
+pub(super) async fn run(arguments: WhyArguments) -> Ending<()> {
     let connection = arguments.connection;
     let answer = match explain(&connection, &arguments.service, &arguments.id).await {
         Ok(answer) => answer,

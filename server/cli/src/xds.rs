@@ -15,7 +15,7 @@ use super::admin::{query_with, service_key};
 use super::auth::warn_if_filtered;
 use super::output::{Field, Format, Printer};
 use super::reach::connect;
-use super::{Connection, Required, With, failed};
+use super::{Connection, Ending, Required, With, failed};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +38,7 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(command: With<Required<Action>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<Action>>) -> Ending<()> {
     let (connection, Action::Status { service }) = (command.connection, command.arguments.action);
     let mut parameters = url::form_urlencoded::Serializer::new(String::new());
     if let Some(name) = service {

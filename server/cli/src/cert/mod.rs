@@ -24,7 +24,7 @@ use self::destination::Destination;
 use super::admin::answer;
 use super::output::{Field, Printer};
 use super::reach::first;
-use super::{Connection, Required, With, failed, seconds, usage};
+use super::{Connection, Ending, Required, With, failed, seconds, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -120,7 +120,7 @@ fn serial_number(text: &str) -> Result<Serial, String> {
     Ok(Serial(digits.rchunks(2).rev().map(byte).collect()))
 }
 
-pub(super) async fn run(command: With<Required<CertCommand>>) -> Result<(), Failure> {
+pub(super) async fn run(command: With<Required<CertCommand>>) -> Ending<()> {
     let connection = &command.connection;
     match command.arguments.action {
         CertCommand::Issue(arguments) => issue(connection, arguments).await,

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::super::output::bytes;
 use super::super::{Context, failure, is};
 use super::{Stored, Values, revision};
-use crate::usage;
+use crate::{Ending, usage};
 
 /// Half of a server's default `--max-txn-ops`. A nested transaction may have as many operations as its parent leaves, so
 /// this many of them, with this many operations each, fit.
@@ -62,7 +62,7 @@ pub(super) async fn apply(
     current: &Stored,
     wanted: &Values,
     options: &Options,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     if let Some(revision) = options.if_revision {
         let expected = Stored::read(context, &current.prefix, Some(revision)).await?;
         if expected.values != current.values {

@@ -22,6 +22,7 @@ use super::super::reach::{self};
 use super::super::{Context, progress};
 use super::change::kind;
 use super::{Stored, revision};
+use crate::Ending;
 
 /// Longer than the 100 ms in which etcd sends a lagging watch its next events.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(150);
@@ -80,11 +81,7 @@ impl History {
     }
 }
 
-pub(super) async fn list(
-    context: &Context,
-    prefix: &str,
-    options: &Options,
-) -> Result<(), Failure> {
+pub(super) async fn list(context: &Context, prefix: &str, options: &Options) -> Ending<()> {
     let current = Stored::read(context, prefix, None).await?;
     let history = read(context, &current, options).await?;
     if history.start > options.since.unwrap_or(1) && history.revisions.len() < options.limit {

@@ -18,7 +18,7 @@ use quorate::config::{MAX_BYTES, directory, read_prefix};
 use quorate_server_base::failure::{Exit, Failure, warn};
 
 use super::input_file::{file_name, read_text};
-use super::{Context, Required, failed, failure, revision, usage};
+use super::{Context, Ending, Required, failed, failure, revision, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -171,10 +171,7 @@ impl Stored {
     }
 }
 
-pub(super) async fn run(
-    context: &Context,
-    arguments: Required<ConfigCommand>,
-) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, arguments: Required<ConfigCommand>) -> Ending<()> {
     match arguments.action {
         ConfigCommand::Document(command) => {
             Box::pin(super::documents::run(context, *command)).await
@@ -238,7 +235,7 @@ pub(super) async fn run(
     }
 }
 
-fn export(context: &Context, stored: &Stored, json_values: bool) -> Result<(), Failure> {
+fn export(context: &Context, stored: &Stored, json_values: bool) -> Ending<()> {
     let text = document::render(&stored.values, json_values).map_err(failed)?;
     let unnamed = stored.values.keys().filter(|key| !document::is_named(key));
     for (count, reason) in [

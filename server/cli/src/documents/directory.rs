@@ -16,7 +16,7 @@ use super::drift::Drift;
 use super::publish::{Options, submit};
 use super::read::{listing, source};
 use super::{files, key};
-use crate::{Context, failed, usage};
+use crate::{Context, Ending, failed, usage};
 
 /// The file that records the base versions. It is hidden, so it is not pushed.
 const BASES_FILE: &str = ".quorate-versions.json";
@@ -76,7 +76,7 @@ fn write_bases(directory: &Path, bases: &Bases) -> Result<(), Failure> {
     files::replace(&directory.join(BASES_FILE), text.as_bytes(), false)
 }
 
-pub(super) async fn push(context: &Context, given: Push) -> Result<(), Failure> {
+pub(super) async fn push(context: &Context, given: Push) -> Ending<()> {
     let directory = &given.directory;
     let (found, bases) = (files::below(directory)?, read_bases(directory)?);
     let publications = found.files.into_iter().map(|(name, path)| {
@@ -165,7 +165,7 @@ pub(super) async fn content(
     Ok(version.and_then(|one| one.body).unwrap_or_default().content)
 }
 
-pub(super) async fn pull(context: &Context, given: Pull) -> Result<(), Failure> {
+pub(super) async fn pull(context: &Context, given: Pull) -> Ending<()> {
     let (directory, overwrite) = (given.directory, given.overwrite);
     let namespace = &context.connection.namespace;
     if namespace == "*" {

@@ -30,7 +30,7 @@ use quorate_types::input;
 use self::actions::{Action, act};
 pub(crate) use self::read::all_with_drift;
 use super::admin::once_with;
-use super::{Context, failure, positive};
+use super::{Context, Ending, failure, positive};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -167,7 +167,7 @@ fn print_diff(context: &Context, diff: &str) -> Result<(), Failure> {
         .try_for_each(|line| context.printer.raw(escaped(line).as_bytes()))
 }
 
-pub(super) async fn run(context: &Context, command: Command) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, command: Command) -> Ending<()> {
     let request = match command {
         Command::Publish(given) => return Box::pin(publish::publish(context, given)).await,
         Command::Push(given) => return Box::pin(directory::push(context, given)).await,

@@ -23,7 +23,7 @@ use super::{files, key, print_diff, print_warnings, send};
 use crate::admin::Signing;
 use crate::input_file::read_text;
 use crate::output::Format;
-use crate::{Context, usage};
+use crate::{Context, Ending, usage};
 
 #[derive(Args, Debug)]
 pub struct Publish {
@@ -74,7 +74,7 @@ pub(super) struct Options {
     signing: Signing,
 }
 
-pub(super) async fn publish(context: &Context, given: Publish) -> Result<(), Failure> {
+pub(super) async fn publish(context: &Context, given: Publish) -> Ending<()> {
     let file_name = given
         .file
         .as_deref()
@@ -195,7 +195,7 @@ pub(super) async fn submit(
     options: Options,
     in_use: &InUse,
     stored: impl FnOnce(&[ConfigChange]) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let Options {
         draft,
         dry_run,

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use super::{Name, Profiles, files, print_diff, signer, version};
 use crate::admin::{print_signed, query};
 use crate::output::{Field, Format};
-use crate::{Connection, Context, usage};
+use crate::{Connection, Context, Ending, usage};
 
 #[derive(Args, Debug)]
 pub struct Get {
@@ -112,7 +112,7 @@ pub(super) async fn source(
     query(&context.connection, Admin::get_config, request).await
 }
 
-pub(super) async fn list(context: &Context) -> Result<(), Failure> {
+pub(super) async fn list(context: &Context) -> Ending<()> {
     let documents = listing(context).await?.documents;
     if context.printer.format() == Format::Json {
         let documents = documents.into_iter().map(|one| json!(Document::from(one)));
@@ -121,7 +121,7 @@ pub(super) async fn list(context: &Context) -> Result<(), Failure> {
     context.printer.list(&DOCUMENT_FIELDS, &documents)
 }
 
-pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
+pub(super) async fn get(context: &Context, given: Get) -> Ending<()> {
     let key = given.name.key(context)?;
     let is_json = context.printer.format() == Format::Json;
     if !given.effective && !given.profiles.profiles.is_empty() {
@@ -165,7 +165,7 @@ pub(super) async fn get(context: &Context, given: Get) -> Result<(), Failure> {
     context.printer.exact(text.as_bytes())
 }
 
-pub(super) async fn versions(context: &Context, name: Name) -> Result<(), Failure> {
+pub(super) async fn versions(context: &Context, name: Name) -> Ending<()> {
     let request = ListConfigVersionsRequest {
         document: Some(name.key(context)?),
     };
@@ -189,7 +189,7 @@ pub(super) async fn versions(context: &Context, name: Name) -> Result<(), Failur
     print_signed(&context.connection, &["version", "state", "notes"], rows)
 }
 
-pub(super) async fn diff(context: &Context, given: Diff) -> Result<(), Failure> {
+pub(super) async fn diff(context: &Context, given: Diff) -> Ending<()> {
     let document = Some(given.name.key(context)?);
     let (diff, json) = if let Some(file) = given.file {
         let publication = ConfigPublication {

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::key;
 use crate::admin::query;
 use crate::output::Format;
-use crate::{Context, positive};
+use crate::{Context, Ending, positive};
 
 #[derive(Args, Debug)]
 pub struct Search {
@@ -32,7 +32,7 @@ fn limit(text: &str) -> Result<u32, String> {
     positive(text, "the limit must be at least 1")
 }
 
-pub(super) async fn search(context: &Context, given: Search) -> Result<(), Failure> {
+pub(super) async fn search(context: &Context, given: Search) -> Ending<()> {
     let found = collect(context, given).await?;
     if found.filtered {
         warn("you may not read every document, so only the readable ones were searched");

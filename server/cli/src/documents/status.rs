@@ -21,7 +21,7 @@ use super::Name;
 use crate::admin::query;
 use crate::output::Format;
 use crate::rollout::{self, MAX_OUTAGE};
-use crate::{Context, progress, seconds};
+use crate::{Context, Ending, progress, seconds};
 
 /// Each poll has every member list its listeners.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -126,7 +126,7 @@ fn reach(status: &ConfigStatusResponse) -> String {
     }
 }
 
-pub(super) async fn status(context: &Context, given: Status) -> Result<(), Failure> {
+pub(super) async fn status(context: &Context, given: Status) -> Ending<()> {
     let key = given.name.key(context)?;
     let status = get(context, &key, given.limit.max(1)).await?;
     let document = status.document.clone().unwrap_or_default();
@@ -200,7 +200,7 @@ impl Waiting {
         &self,
         context: &Context,
         versions: &[(ServiceKey, u64)],
-    ) -> Result<(), Failure> {
+    ) -> Ending<()> {
         if !self.wait {
             let deadline = Instant::now() + VERDICT_WAIT;
             let check = |(key, version): &(_, _)| {

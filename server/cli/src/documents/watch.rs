@@ -22,7 +22,7 @@ use super::reload::{FIRST_ATTEMPTS, Reloader, Verdict};
 use super::{Name, Profiles};
 use crate::admin::answer;
 use crate::reach::first;
-use crate::{Context, seconds, usage};
+use crate::{Context, Ending, seconds, usage};
 
 /// Short enough to leave a silent server soon.
 const POLL_WAIT: Duration = Duration::from_secs(10);
@@ -62,7 +62,7 @@ pub struct Watch {
     command: Vec<OsString>,
 }
 
-pub(super) async fn watch(context: &Context, given: Watch) -> Result<(), Failure> {
+pub(super) async fn watch(context: &Context, given: Watch) -> Ending<()> {
     let failed = |error| Failure::new(Exit::Failed, format!("cannot handle signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;

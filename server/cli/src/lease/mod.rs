@@ -25,7 +25,7 @@ pub(super) use self::id::LeaseId;
 use super::command::Signals;
 use super::output::{Format, bytes};
 use super::reach::first_within;
-use super::{Context, failure, seconds};
+use super::{Context, Ending, failure, seconds};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -87,7 +87,7 @@ struct Target {
     id: LeaseId,
 }
 
-pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Result<(), Failure> {
+pub(super) async fn run(context: &Context, arguments: LeaseArguments) -> Ending<()> {
     let list_all = LeaseCommand::List {
         limit: DEFAULT_LIMIT,
     };

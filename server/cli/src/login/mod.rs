@@ -22,7 +22,7 @@ use url::Url;
 use self::callback::Callback;
 use super::output::Printer;
 use super::reach::no_server;
-use super::{Connection, With, failed, usage};
+use super::{Connection, Ending, With, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -64,7 +64,7 @@ struct Finished {
     ttl_ms: u64,
 }
 
-pub(super) async fn log_in(command: With<LoginArguments>) -> Result<(), Failure> {
+pub(super) async fn log_in(command: With<LoginArguments>) -> Ending<()> {
     let (arguments, connection) = (command.arguments, command.connection);
     let callback = Callback::listen(arguments.callback_port).await?;
     let redirect_uri = callback.uri(&arguments.callback_host.to_lowercase());
@@ -100,7 +100,7 @@ pub(super) async fn log_in(command: With<LoginArguments>) -> Result<(), Failure>
     Printer::new(connection.output).step(&[&sentence], &json!({"user": user, "ttl_ms": ttl_ms}))
 }
 
-pub(super) async fn log_out(connection: &Connection) -> Result<(), Failure> {
+pub(super) async fn log_out(connection: &Connection) -> Ending<()> {
     if let Some(token) = saved::token(connection) {
         let ended = post::<Value>(connection, "logout", Some(&token), json!({})).await;
         ended.map_err(|failure| {

@@ -72,11 +72,7 @@ impl Options {
     }
 }
 
-pub(super) async fn apply(
-    connection: &Connection,
-    file: &Path,
-    options: Options,
-) -> Result<(), Failure> {
+pub(super) async fn apply(connection: &Connection, file: &Path, options: Options) -> Ending<()> {
     let request = application(connection, file)?;
     let send = |client: Admin, options| {
         client.apply_policy(v1::ApplyPolicyRequest {
@@ -91,7 +87,7 @@ pub(super) async fn delete(
     connection: &Connection,
     service: v1::ServiceKey,
     options: Options,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let send = |client: Admin, options| {
         let service = Some(service.clone());
         client.delete_policy(v1::DeletePolicyRequest { service, options })
@@ -105,7 +101,7 @@ pub(super) async fn rollback(
     to: Option<u64>,
     fail_if_empty: bool,
     mut options: Options,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     // The server then checks by itself.
     options.consent.yes |= fail_if_empty;
     let send = |client: Admin, options| {
@@ -125,7 +121,7 @@ async fn change(
     subject: &str,
     options: Options,
     send: impl Fn(Admin, Option<v1::PolicyChangeOptions>) -> Call<v1::PolicyChanges>,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let client = reach_channel(connection).await?;
     if !options.dry_run && !options.consent.yes {
         // The change reports its own errors, and must not depend on an estimate.
@@ -262,11 +258,7 @@ async fn outcome(
 }
 
 impl Options {
-    async fn show(
-        self,
-        connection: &Connection,
-        outcome: &v1::PolicyChanges,
-    ) -> Result<(), Failure> {
+    async fn show(self, connection: &Connection, outcome: &v1::PolicyChanges) -> Ending<()> {
         let printer = Printer::new(connection.output);
         if printer.format() == Format::Table {
             for change in &outcome.changes {

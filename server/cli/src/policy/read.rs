@@ -16,7 +16,7 @@ use super::{file_name, name, print, print_problems, read_file};
 use crate::admin::{print_signed, query, service_key};
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer};
-use crate::{Connection, rollout, usage};
+use crate::{Connection, Ending, rollout, usage};
 
 #[derive(Args, Debug)]
 pub struct ExplainArguments {
@@ -86,7 +86,7 @@ pub(super) async fn get(
     service: v1::ServiceKey,
     revision: u64,
     effective: bool,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let found = fetch(connection, &service, revision).await?;
     let name = name(Some(&service));
     let printer = Printer::new(connection.output);
@@ -121,7 +121,7 @@ pub(super) async fn get(
     }
 }
 
-pub(super) async fn list(connection: &Connection) -> Result<(), Failure> {
+pub(super) async fn list(connection: &Connection) -> Ending<()> {
     let mut all: Vec<v1::PolicyRevision> = Vec::new();
     loop {
         let request = v1::ListPoliciesRequest {
@@ -150,10 +150,7 @@ pub(super) async fn list(connection: &Connection) -> Result<(), Failure> {
     print_signed(connection, &["policy", "revision", "rollout"], rows)
 }
 
-pub(super) async fn history(
-    connection: &Connection,
-    service: v1::ServiceKey,
-) -> Result<(), Failure> {
+pub(super) async fn history(connection: &Connection, service: v1::ServiceKey) -> Ending<()> {
     let all = revisions(connection, &service).await?;
     if Printer::new(connection.output).format() == Format::Json {
         return print_json(connection, &all);
@@ -192,7 +189,7 @@ pub(super) async fn history(
     print_signed(connection, &["revision", "action"], rows.into_iter())
 }
 
-fn print_json(connection: &Connection, all: &[v1::PolicyRevision]) -> Result<(), Failure> {
+fn print_json(connection: &Connection, all: &[v1::PolicyRevision]) -> Ending<()> {
     let all = Vec::from_iter(all.iter().map(policy_json::revision));
     Printer::new(connection.output).json(&json!(all))
 }
@@ -201,10 +198,7 @@ fn split_text(split: &v1::RolloutSplit) -> String {
     format!("{} at {}% of {}", split.subset, split.percent, split.route)
 }
 
-pub(super) async fn explain(
-    connection: &Connection,
-    arguments: ExplainArguments,
-) -> Result<(), Failure> {
+pub(super) async fn explain(connection: &Connection, arguments: ExplainArguments) -> Ending<()> {
     let caller = arguments
         .caller
         .map(|name| service_key(connection, &name))
@@ -272,7 +266,7 @@ fn print_destinations(
     )
 }
 
-pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Result<(), Failure> {
+pub(super) fn validate(connection: &Connection, paths: &[PathBuf]) -> Ending<()> {
     let texts: Vec<String> = paths
         .iter()
         .map(|path| read_file(path))

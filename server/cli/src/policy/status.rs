@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::{name, print, read};
 use crate::admin::query;
 use crate::output::{Format, Printer};
-use crate::{Connection, progress, seconds, services};
+use crate::{Connection, Ending, progress, seconds, services};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 const FIRST_POLL: Duration = Duration::from_millis(25);
@@ -69,7 +69,7 @@ pub(super) async fn run(
     connection: &Connection,
     service: v1::ServiceKey,
     waiting: Waiting,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let found = wait(connection, vec![service], &waiting).await?;
     let printer = Printer::new(connection.output);
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Json) {
@@ -151,11 +151,7 @@ pub(super) async fn wait(
 }
 
 /// Prints the statuses for people, and fails if the wait has timed out.
-pub(super) fn conclude(
-    connection: &Connection,
-    found: &Statuses,
-    waiting: &Waiting,
-) -> Result<(), Failure> {
+pub(super) fn conclude(connection: &Connection, found: &Statuses, waiting: &Waiting) -> Ending<()> {
     let printer = Printer::new(connection.output);
     for (service, status) in found.iter().filter(|_| printer.format() == Format::Table) {
         print(connection, &summary(service, status))?;

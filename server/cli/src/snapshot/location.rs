@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::work;
 use crate::output::{Field, Output, Printer};
-use crate::{progress, usage};
+use crate::{Ending, progress, usage};
 
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(super) struct ClusterFlag {
@@ -143,7 +143,7 @@ impl Location {
     }
 }
 
-pub(super) async fn list(arguments: ListArguments) -> Result<(), Failure> {
+pub(super) async fn list(arguments: ListArguments) -> Ending<()> {
     let identities = Identities::default();
     let location = Location::new(&arguments.location, arguments.cluster, identities)?;
     let (ranges, printer) = (location.ranges(true).await?, Printer::new(arguments.output));

@@ -168,7 +168,7 @@ fn tell(
     summary: &SnapshotSummary,
     reached: Option<Reached>,
     duration: Option<Duration>,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let mut cells: Vec<(&str, serde_json::Value)> = vec![
         ("revision", summary.revision.into()),
         ("compacted_revision", summary.compacted_revision.into()),

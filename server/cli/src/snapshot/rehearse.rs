@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
-use quorate_server_base::failure::Failure;
 
 use super::restore::{RestoreArguments, Source, restore};
 use super::work::Cancellation;
 use super::{encryption, tell};
+use crate::Ending;
 use crate::output::Output;
 
 #[derive(Args, Debug)]
@@ -25,7 +25,7 @@ pub struct RehearseArguments {
 pub(super) async fn rehearse(
     arguments: RehearseArguments,
     cancellation: &mut Cancellation,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let scratch = encryption::scratch(arguments.scratch_dir.as_deref())?;
     let (output, began) = (arguments.output, Instant::now());
     let arguments = RestoreArguments::single(arguments.source, scratch.path().join("data"));

@@ -21,7 +21,7 @@ use quorate_store::revision_after_recovery;
 use super::admin::{Signing, answer};
 use super::output::{Format, Printer};
 use super::reach::{connect, first};
-use super::{Connection, Group, failed, usage};
+use super::{Connection, Ending, Group, failed, usage};
 
 pub(super) const EXAMPLES: &str = "\
 Examples:
@@ -77,7 +77,7 @@ pub enum Action {
     },
 }
 
-pub(super) async fn run(Group { action, connection }: Group<Action>) -> Result<(), Failure> {
+pub(super) async fn run(Group { action, connection }: Group<Action>) -> Ending<()> {
     let action = action.unwrap_or(Action::Status);
     require_one_cluster(&connection).await?;
     let (server, before) = reach(&connection, matches!(action, Action::Status)).await?;
@@ -236,7 +236,7 @@ fn cluster_id(text: &str) -> Result<u64, &'static str> {
         .map_err(|_| "expected a hexadecimal ID from 'quorate standby list'")
 }
 
-fn list(connection: &Connection, status: &StandbyStatusResponse) -> Result<(), Failure> {
+fn list(connection: &Connection, status: &StandbyStatusResponse) -> Ending<()> {
     let rows = status.standbys.iter().map(|one| {
         vec![
             format!("{:x}", one.cluster_id).into(),

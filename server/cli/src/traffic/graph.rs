@@ -9,10 +9,10 @@ use quorate_traffic::RemoteCalls;
 use quorate_traffic::view::{Graph, percent};
 
 use super::{Scope, fetch, print_json};
-use crate::Connection;
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer};
 use crate::services::links;
+use crate::{Connection, Ending};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -37,7 +37,7 @@ pub struct GraphArguments {
     connection: Connection,
 }
 
-pub(crate) async fn run(arguments: GraphArguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: GraphArguments) -> Ending<()> {
     let connection = &arguments.connection;
     let mut query = arguments.scope.query(connection)?;
     (query.by_caller, query.neighbours) = (true, !query.service.is_empty());

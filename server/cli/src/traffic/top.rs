@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Scope, fetch, print_json};
 use crate::auth::warn_if_filtered;
 use crate::output::{Format, Printer, table};
-use crate::{Connection, failure};
+use crate::{Connection, Ending, failure};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +74,7 @@ pub struct TopArguments {
     connection: Connection,
 }
 
-pub(crate) async fn run(arguments: TopArguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: TopArguments) -> Ending<()> {
     let connection = &arguments.connection;
     let mut query = arguments.scope.query(connection)?;
     quorate_traffic::group_by(&mut query, &arguments.by.join(","))
@@ -100,7 +100,7 @@ async fn refresh(
     connection: &Connection,
     query: &TrafficQuery,
     mut traffic: Traffic,
-) -> Result<(), Failure> {
+) -> Ending<()> {
     let mut error: Option<Failure> = None;
     loop {
         let window = traffic
