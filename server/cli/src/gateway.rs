@@ -173,7 +173,8 @@ async fn get(connection: &Connection, name: &str) -> Result<(), Failure> {
         "namespace": gateway.namespace,
         "gateway": gateway.name,
         "revision": gateway.revision,
-        "text": gateway.text});
+        "text": gateway.text,
+    });
     Printer::new(connection.output).raw_or_json(text, &json)
 }
 

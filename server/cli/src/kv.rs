@@ -199,7 +199,8 @@ pub(super) async fn watch(context: &Context, arguments: WatchArguments) -> Endin
                     "kind": kind,
                     "key": bytes(&kv.key),
                     "value": bytes(&kv.value),
-                    "revision": kv.mod_revision}),
+                    "revision": kv.mod_revision,
+                }),
             )?;
         }
     }

@@ -151,7 +151,8 @@ fn print_token(
         "id": token.id,
         "role": token.role,
         "addresses": token.addresses,
-        "expires_at_ms": record.expires * 1_000});
+        "expires_at_ms": record.expires * 1_000,
+    });
     Printer::new(connection.output).raw_or_json(token.encode(), &json)?;
     if std::io::stderr().is_terminal() {
         warn(format_args!(
