@@ -13,7 +13,7 @@ impl Service {
         caller: &Caller,
         _: v1::WhoAmIRequest,
     ) -> Result<v1::WhoAmIResponse, ServiceError> {
-        let user = self.registry().user(caller).map_err(from_error)?;
+        let user = self.registry().user(caller)?;
         let (state, name) = (self.auth().state(), user.identity().name());
         let roles = roles(&state, name).iter().map(|name| {
             let role = state.role(name);
@@ -33,7 +33,7 @@ impl Service {
 
     /// This member's name, and whether it has a leader.
     pub fn name_and_has_leader(&self, caller: &Caller) -> Result<(String, bool), ServiceError> {
-        self.registry().user(caller).map_err(from_error)?;
+        self.registry().user(caller)?;
         let member = self.admit_anyone(caller)?;
         Ok((member.options().name.clone(), member.has_leader()))
     }
@@ -43,7 +43,7 @@ impl Service {
         caller: &Caller,
         request: v1::ServiceRightsRequest,
     ) -> Result<v1::ServiceRightsResponse, ServiceError> {
-        let user = self.registry().user(caller).map_err(from_error)?;
+        let user = self.registry().user(caller)?;
         let state = self.auth().state();
         if !user.is_root() && !roles(&state, user.identity().name()).contains(&request.role) {
             return Err(from_error(AuthError::PermissionDenied.into()));
@@ -65,7 +65,7 @@ impl Service {
         caller: &Caller,
         request: v1::GrantServiceRequest,
     ) -> Result<v1::GrantServiceResponse, ServiceError> {
-        self.registry().user(caller).map_err(from_error)?;
+        self.registry().user(caller)?;
         let v1::GrantServiceRequest { role, permission } = request;
         let change = Change::GrantServices(RoleServices { role, permission });
         self.change_auth(caller, change).await?;
@@ -77,7 +77,7 @@ impl Service {
         caller: &Caller,
         request: v1::RevokeServiceRequest,
     ) -> Result<v1::RevokeServiceResponse, ServiceError> {
-        self.registry().user(caller).map_err(from_error)?;
+        self.registry().user(caller)?;
         let v1::RevokeServiceRequest { role, scope } = request;
         let permission = Some(v1::ServicePermission {
             scope,
@@ -93,10 +93,10 @@ impl Service {
         caller: &Caller,
         request: v1::CreateServiceIdentityRequest,
     ) -> Result<v1::CreateServiceIdentityResponse, ServiceError> {
-        self.registry().user(caller).map_err(from_error)?;
+        self.registry().user(caller)?;
         // Before the password is hashed, which is costly.
         self.admit_root(caller).await?;
-        let service = convert::service_key(request.service.as_ref()).map_err(from_error)?;
+        let service = convert::service_key(request.service.as_ref())?;
         let password_hash = if request.password.is_empty() {
             String::new()
         } else {

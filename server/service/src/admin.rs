@@ -70,8 +70,7 @@ impl Admin {
         scope: v1::ServiceScope,
         change: impl Fn(&Catalog) -> Result<Amendment, Error>,
     ) -> Result<(), ServiceError> {
-        user.require_all(&scope, ServiceRight::Operate)
-            .map_err(from_error)?;
+        user.require_all(&scope, ServiceRight::Operate)?;
         let change = |catalog: Catalog| {
             let amendment = change(&catalog).map_err(from_error);
             std::future::ready(amendment.map(|amendment| (Some(amendment), ())))
@@ -137,7 +136,7 @@ impl Service {
     ) -> Result<v1::SlotsResponse, ServiceError> {
         // The command line chooses a member by it, before its real request.
         caller.exempt();
-        let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, _) = self.admit_operator(caller)?;
         Ok(admin.placement())
     }
 
@@ -146,7 +145,7 @@ impl Service {
         caller: &Caller,
         _: v1::ClusterVersionRequest,
     ) -> Result<v1::ClusterVersionResponse, ServiceError> {
-        let member = &self.admit_operator(caller).map_err(from_error)?.0.member;
+        let member = &self.admit_operator(caller)?.0.member;
         Ok(v1::ClusterVersionResponse {
             members: member.member_versions().await,
             cluster_version: member.options().cluster_version.get(),
@@ -177,7 +176,7 @@ impl Service {
         caller: &Caller,
         request: v1::ClusterStatusRequest,
     ) -> Result<v1::ClusterStatusResponse, ServiceError> {
-        let member = &self.admit_operator(caller).map_err(from_error)?.0.member;
+        let member = &self.admit_operator(caller)?.0.member;
         let timeout = match request.timeout_ms {
             0 => MAX_REPORT_TIMEOUT,
             ms => Duration::from_millis(ms.into()).min(MAX_REPORT_TIMEOUT),
@@ -192,7 +191,7 @@ impl Service {
         caller: &Caller,
         request: v1::Decision,
     ) -> Result<v1::Decided, ServiceError> {
-        self.admit_operator(caller).map_err(from_error)?;
+        self.admit_operator(caller)?;
         let v1::Decision { what, signature } = request;
         let what =
             what.ok_or_else(|| ServiceError::invalid_argument("the request names no change"))?;
@@ -206,10 +205,10 @@ impl Service {
         caller: &Caller,
         _: v1::DecisionsRequest,
     ) -> Result<v1::DecisionsResponse, ServiceError> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let catalog = admin.member.catalog();
         let mut response = v1::DecisionsResponse {
-            filtered: user.admit_listing(ALL_NAMESPACES).map_err(from_error)?,
+            filtered: user.admit_listing(ALL_NAMESPACES)?,
             audit_withheld: !user.is_root(),
             overrides: catalog::overrides(&catalog),
             instances: catalog::persistent_instances(&catalog),
@@ -234,7 +233,7 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeSlotsRequest,
     ) -> Result<v1::SlotsResponse, ServiceError> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let change = request
             .change
             .ok_or_else(|| ServiceError::invalid_argument("the request names no change"))?;

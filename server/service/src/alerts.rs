@@ -49,7 +49,7 @@ impl Service {
             namespace: ALL_NAMESPACES.to_owned(),
             ..Default::default()
         };
-        let target = silence::target(request.target.or(Some(everything))).map_err(from_error)?;
+        let target = silence::target(request.target.or(Some(everything)))?;
         let (catalog, user, filtered) = self.admit_alerts(caller, &target.namespace).await?;
         let mut alerts = firing(&catalog);
         alerts.extend(alert_history::all(&catalog));
@@ -93,7 +93,7 @@ impl Service {
         request: v1::SetSilenceRequest,
     ) -> Result<v1::Silence, ServiceError> {
         let (admin, user, target) = self.admit_silence(caller, request.target)?;
-        silence::check(&target, request.duration_ms).map_err(from_error)?;
+        silence::check(&target, request.duration_ms)?;
         let scope = scope(&target);
         let silence = v1::Silence {
             target: Some(target),
@@ -126,13 +126,13 @@ impl Service {
         namespace: &str,
     ) -> Result<(Catalog, User, bool), ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let namespace = if namespace.is_empty() {
             ALL_NAMESPACES
         } else {
             namespace
         };
-        let filtered = user.admit_listing(namespace).map_err(from_error)?;
+        let filtered = user.admit_listing(namespace)?;
         self.catch_up().await;
         Ok((admin.member.catalog(), user, filtered))
     }
@@ -142,10 +142,9 @@ impl Service {
         caller: &Caller,
         target: Option<v1::AlertTarget>,
     ) -> Result<(&Admin, User, v1::AlertTarget), ServiceError> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        let target = silence::target(target).map_err(from_error)?;
-        user.require_all(&scope(&target), ServiceRight::Operate)
-            .map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
+        let target = silence::target(target)?;
+        user.require_all(&scope(&target), ServiceRight::Operate)?;
         Ok((admin, user, target))
     }
 
@@ -155,10 +154,9 @@ impl Service {
         _: v1::TestAlertRequest,
     ) -> Result<v1::TestAlertResponse, ServiceError> {
         let member = self.admit_anyone(caller)?;
-        let (_, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (_, user) = self.admit_operator(caller)?;
         let everything = all_services(ALL_NAMESPACES);
-        user.require_all(&everything, ServiceRight::Operate)
-            .map_err(from_error)?;
+        user.require_all(&everything, ServiceRight::Operate)?;
         let all = &member.options().receivers.all;
         if all.is_empty() {
             return Err(ServiceError::failed_precondition(

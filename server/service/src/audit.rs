@@ -11,7 +11,7 @@ use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1;
 use quorate_server_base::printable::printable;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder::Holder;
 use quorate_server_node::member::Member;
@@ -47,9 +47,9 @@ impl Service {
         signature: Option<v1::Signature>,
         change: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<T, ServiceError> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let signature = signed(signature, &user);
-        catalog::check_signature(&signature).map_err(from_error)?;
+        catalog::check_signature(&signature)?;
         Self::recorded(&admin.member, action, signature, Box::pin(change)).await
     }
 

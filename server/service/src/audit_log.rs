@@ -1,9 +1,9 @@
 //! Reads the audit log, in filtered pages. `audit` writes it.
 
 use quorate_proto::v1;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::{ServiceError, from_code};
 use quorate_server_catalog::catalog;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::ErrorCode;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -61,14 +61,12 @@ impl Service {
         filter: &AuditFilter,
     ) -> Result<AuditPage, ServiceError> {
         let member = self.admit_anyone(caller)?;
-        let (_, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (_, user) = self.admit_operator(caller)?;
         // Another member may just have taken a change, or revoked the role.
         let stale = !self.catch_up().await;
         if !user.is_root() {
-            return Err(from_error(Error::new(
-                ErrorCode::PermissionDenied,
-                "only users with the role root may read the audit log",
-            )));
+            let why = "only users with the role root may read the audit log";
+            return Err(from_code(ErrorCode::PermissionDenied, why));
         }
         let search = filter.search.to_lowercase();
         let mut records: Vec<_> = catalog::numbered_audit(&member.catalog())

@@ -8,7 +8,7 @@ use quorate_proto::authpb::{Permission, permission};
 use quorate_proto::etcdserverpb as pb;
 use quorate_proto::log::command::Op;
 use quorate_proto::log::{RoleKeys, UserPassword, UserRole};
-use quorate_server_base::service_error::{ServiceError, denied, from_code, from_error};
+use quorate_server_base::service_error::{ServiceError, denied, from_code};
 use quorate_server_node::auth::{imported_hash, new_token_key, random_text};
 use quorate_store::EtcdError;
 use quorate_types::ErrorCode;
@@ -33,7 +33,7 @@ impl Service {
         mut change: Change,
     ) -> Result<(), ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
-        quorate_auth::validate(&change).map_err(from_error)?;
+        quorate_auth::validate(&change)?;
         if matches!(change, Change::Enable(_) | Change::Disable(_)) {
             let checked = self
                 .auth()
@@ -187,7 +187,7 @@ impl Service {
 
     /// Ends the caller's token at every member and edge node. Without a valid token, it does nothing.
     pub async fn log_out(&self, caller: &Caller) -> Result<(), ServiceError> {
-        let member = self.site().member().map_err(from_error)?;
+        let member = self.site().member()?;
         if let Some(logout) = self.auth().logout(&caller.credentials, &member.catalog())? {
             member.propose_own(Op::Amend(logout)).await?;
             self.auth().apply_logouts(&member.catalog());

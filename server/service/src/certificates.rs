@@ -46,7 +46,7 @@ impl Service {
         let catalog = self.admit_anyone(caller)?.catalog();
         Ok(v1::TrustBundleResponse {
             successions: records::successions(&catalog),
-            ..authority(&catalog).map_err(from_error)?.bundle()
+            ..authority(&catalog)?.bundle()
         })
     }
 
@@ -63,17 +63,16 @@ impl Service {
         // A member that is cut off must not honour a token that was revoked meanwhile.
         member.require_quorum().await?;
         let catalog = member.catalog();
-        let token = redeem(&catalog, &request).map_err(from_error)?;
-        let key = requested_key(&request.csr).map_err(from_error)?;
-        let authority = authority(&catalog).map_err(from_error)?;
+        let token = redeem(&catalog, &request)?;
+        let key = requested_key(&request.csr)?;
+        let authority = authority(&catalog)?;
         let name = printable(&request.name, 128);
         let action = format!(
             "admit server {name} as {} with join token {}",
             token.role, token.id
         );
         let certificate =
-            authority.issue(&Holder::Member(Vec::new()), &key, ENROLLED_LIFETIME, now());
-        let certificate = certificate.map_err(from_error)?;
+            authority.issue(&Holder::Member(Vec::new()), &key, ENROLLED_LIFETIME, now())?;
         let still_valid = |catalog: &Catalog| {
             records::redeem_token(catalog, &request.token_id, &request.secret, now())?;
             let only_the_record = Amendment {
@@ -105,16 +104,16 @@ impl Service {
         } else {
             MAX_TOKEN_TTL
         };
-        let ttl = lifetime(request.ttl_seconds, max_ttl).map_err(from_error)?;
+        let ttl = lifetime(request.ttl_seconds, max_ttl)?;
         if is_for_edges {
             Box::pin(self.prepare_for_edges(admin.member, caller)).await?;
         } else if Role::from_str(&request.role, false).is_err() {
             let why = "the role must be voter, learner, proxy, read-only-proxy or edge";
             return Err(from_error(invalid(why)));
         }
-        let secret = random::<{ JoinToken::SECRET_BYTES }>().map_err(from_error)?;
+        let secret = random::<{ JoinToken::SECRET_BYTES }>()?;
         let token = v1::JoinToken {
-            id: hex(&random::<6>().map_err(from_error)?),
+            id: hex(&random::<6>()?),
             secret_hash: sha256(&secret),
             role: request.role,
             expires: (now() + ttl).as_secs() as i64,
@@ -133,7 +132,7 @@ impl Service {
         Ok(v1::CreateJoinTokenResponse {
             token: Some(without_hash(token)),
             secret: secret.to_vec(),
-            ca_pin: admin.authority.signer_fields().map_err(from_error)?.pin,
+            ca_pin: admin.authority.signer_fields()?.pin,
             client_urls: urls.collect(),
             cluster_id: options.cluster_id,
         })
@@ -182,9 +181,9 @@ impl Service {
         request: v1::IssueCertificateRequest,
     ) -> Result<v1::IssueCertificateResponse, ServiceError> {
         let admin = self.admit_ca_admin(caller).await?;
-        let ttl = lifetime(request.ttl_seconds, CA_LIFETIME).map_err(from_error)?;
-        let key = requested_key(&request.csr).map_err(from_error)?;
-        let (service, name) = subject(request.subject).map_err(from_error)?;
+        let ttl = lifetime(request.ttl_seconds, CA_LIFETIME)?;
+        let key = requested_key(&request.csr)?;
+        let (service, name) = subject(request.subject)?;
         if let Some(service) = &service {
             let state = admin.member.auth_state();
             if state
@@ -217,9 +216,8 @@ impl Service {
             Some(service) => Holder::Service(service, user),
             None => Holder::User(user),
         };
-        let certificate = admin.authority.issue(&holder, &key, ttl, now());
-        let certificate = certificate.map_err(from_error)?;
-        let record = admin.record(Fields::of(&certificate).map_err(from_error)?);
+        let certificate = admin.authority.issue(&holder, &key, ttl, now())?;
+        let record = admin.record(Fields::of(&certificate)?);
         let action = format!(
             "issue certificate {} for {}",
             hex(&record.serial),
@@ -257,7 +255,7 @@ impl Service {
         request: v1::RevokeCertificatesRequest,
     ) -> Result<v1::CertificateList, ServiceError> {
         let admin = self.admit_ca_admin(caller).await?;
-        let selection = admin.select(request.target).map_err(from_error)?;
+        let selection = admin.select(request.target)?;
         let action = match &selection {
             Selection::One(record) => format!("revoke certificate {}", hex(&record.serial)),
             Selection::AllOf(user) => format!("revoke all certificates of user {user}"),
@@ -291,16 +289,14 @@ impl Service {
     ) -> Result<v1::TrustBundleResponse, ServiceError> {
         let admin = self.admit_ca_admin(caller).await?;
         let step = request.step();
-        let next = admin.authority.rotated(step, now()).map_err(from_error)?;
+        let next = admin.authority.rotated(step, now())?;
         let action = match step {
             RotationStep::Switch => "sign with the new CA",
             RotationStep::Drop => "stop trusting the old CA",
             _ => "add a new CA",
         };
         if step != RotationStep::Add {
-            until_all_caught_up(admin.member)
-                .await
-                .map_err(from_error)?;
+            until_all_caught_up(admin.member).await?;
         }
         let replacing = admin.amend(action.to_owned(), |catalog| {
             if authority(catalog)? != admin.authority {
@@ -322,7 +318,7 @@ impl Service {
         let (member, identity) = self.admit_root(caller).await?;
         member.require_quorum().await?;
         Ok(CaAdmin {
-            authority: authority(&member.catalog()).map_err(from_error)?,
+            authority: authority(&member.catalog())?,
             member,
             identity,
         })
@@ -416,12 +412,9 @@ pub(super) async fn amend<T>(
         .await;
     loop {
         let current = member.catalog();
-        let (amendment, result) = change(&current).map_err(from_error)?;
+        let (amendment, result) = change(&current)?;
         let amendment = catalog::audited(&current, amendment, action.clone(), &signature);
-        if turn
-            .amend(by, Vec::new(), amendment.map_err(from_error)?)
-            .await?
-        {
+        if turn.amend(by, Vec::new(), amendment?).await? {
             audit::log(&action, &signature);
             return Ok(result);
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_diagnosis::{ClusterReport, Observation, SlotReport};
 use quorate_server_node::member::Member;
 use tokio::time::timeout;
@@ -21,14 +21,14 @@ impl Service {
         caller: &Caller,
     ) -> Result<Arc<ClusterReport>, ServiceError> {
         let member = self.admit_anyone(caller)?;
-        let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, _) = self.admit_operator(caller)?;
         let observing = Box::pin(observe(member.clone()));
         admin.report.get(MAX_REPORT_AGE, observing).await
     }
 
     pub fn slot_report(&self, caller: &Caller) -> Result<SlotReport, ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, _) = self.admit_operator(caller)?;
         Ok(admin.placement().into())
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use quorate_proto::v1::{EdgeList, EdgeNode, ListEdgesRequest};
 use quorate_raft::{PeerAnswer, PeerRequest};
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_diagnosis::ListedEdgeNode;
 use quorate_server_node::edge::EdgeRelay;
 use quorate_server_node::member::Member;
@@ -49,7 +49,7 @@ impl Service {
         filter: &EdgeNodeFilter,
     ) -> Result<EdgeNodePage, ServiceError> {
         let member = self.admit_anyone(caller)?.clone();
-        let (admin, _) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, _) = self.admit_operator(caller)?;
         let own = Arc::clone(&admin.edges);
         let listing = Box::pin(async move { list_edges(&member, &*own).await });
         let all = admin.edge_list.get(MAX_REPORT_AGE, listing).await?;

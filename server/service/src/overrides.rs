@@ -73,8 +73,8 @@ impl Service {
         service: &str,
     ) -> Result<(Vec<(u64, v1::Override)>, bool), ServiceError> {
         let member = self.admit_anyone(caller)?;
-        let (_, user) = self.admit_operator(caller).map_err(from_error)?;
-        let filtered = user.admit_listing(namespace).map_err(from_error)?;
+        let (_, user) = self.admit_operator(caller)?;
+        let filtered = user.admit_listing(namespace)?;
         let wanted = v1::ServiceScope {
             prefix: service.is_empty(),
             ..scope_of(namespace, service)
@@ -94,7 +94,7 @@ impl Service {
         change: &RegistryChange,
         signature: Option<v1::Signature>,
     ) -> Result<(), ServiceError> {
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         change.check_probe()?;
         let signature = audit::signed(signature, &user);
         let amendment = |catalog: &Catalog| change.amendment(admin, catalog, &signature);
@@ -110,15 +110,13 @@ impl Service {
         signature: Option<v1::Signature>,
     ) -> Result<Vec<v1::RegistryEffect>, ServiceError> {
         let catalog = self.admit_anyone(caller)?.catalog();
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        user.require_all(&change.scope(), Operate)
-            .map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
+        user.require_all(&change.scope(), Operate)?;
         change.check_probe()?;
-        let amendment = change.amendment(admin, &catalog, &audit::signed(signature, &user));
-        let amendment = amendment.map_err(from_error)?;
+        let amendment = change.amendment(admin, &catalog, &audit::signed(signature, &user))?;
         let (service, id, new) = match change {
             RegistryChange::Decision(What::PutInstance(put)) => {
-                let new = convert::instance(put.instance.clone()).map_err(from_error)?;
+                let new = convert::instance(put.instance.clone())?;
                 (&put.service, new.id.clone(), Some(new))
             }
             RegistryChange::Decision(What::DeleteInstance(old)) => {
@@ -135,8 +133,8 @@ impl Service {
                 .await;
             }
         };
-        let key = convert::service_key(service.as_ref()).map_err(from_error)?;
+        let key = convert::service_key(service.as_ref())?;
         let effect = admin.registry.preview_instance(&key, &id, new).await;
-        Ok(vec![effect.map_err(from_error)?])
+        Ok(vec![effect?])
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_alert::Problem;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_diagnosis::{ListedProblem, ProblemKind, ProblemList};
 
 use super::registry_admission::ALL_NAMESPACES;
@@ -18,7 +18,7 @@ impl Service {
         limit: usize,
     ) -> Result<ProblemList, ServiceError> {
         let store = self.admit_anyone(caller)?.store();
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let survey = async {
             match namespace {
                 None => {

@@ -10,7 +10,7 @@ use quorate_proto::v1::queue_change::Action;
 use quorate_queue::{Layout, Outlook, Queue, may_change, may_read};
 use quorate_server_base::blocking::away;
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::service_error::{ServiceError, denied, from_error, refused};
+use quorate_server_base::service_error::{ServiceError, denied, refused};
 use quorate_server_node::member::Member;
 use quorate_store::{QueueKeys, QueueReadError};
 use quorate_types::recipe::check_name;
@@ -45,7 +45,7 @@ impl Service {
         caller.require_writable()?;
         let is_allowed = |rights: &Rights<'_>| may_change(rights, &change.queue);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
-        change.check().map_err(from_error)?;
+        change.check()?;
         member.change_queue(identity.actor(), change).await
     }
 
@@ -68,7 +68,7 @@ impl Service {
     ) -> Result<R, ServiceError> {
         let is_allowed = |rights: &Rights<'_>| may_read(rights, name);
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
-        check_name("queue", name).map_err(from_error)?;
+        check_name("queue", name)?;
         member.read_barrier().await?;
         if read(member, name, now_ms(), |queue| queue.needs_sweep())
             .await?
@@ -104,7 +104,7 @@ impl Service {
         request: v1::ListQueueItemsRequest,
     ) -> Result<v1::QueueItems, ServiceError> {
         let (state, limit, after) = (request.state(), request.limit as usize, request.after);
-        check_limit(limit).map_err(from_error)?;
+        check_limit(limit)?;
         self.read_queue(caller, &request.queue, move |queue| {
             queue.items(state, limit, &after)
         })
@@ -120,7 +120,7 @@ impl Service {
         let (name, lease, began) = (&request.queue, request.lease, Instant::now());
         let is_allowed = |rights: &Rights<'_>| may_read(rights, name);
         let (member, _) = self.admit_keys(caller, is_allowed).await?;
-        check_name("queue", name).map_err(from_error)?;
+        check_name("queue", name)?;
         member.read_barrier().await?;
         let (mut turn, mut stall) = (v1::QueueTurn::default(), None);
         while began.elapsed() < TURN_WAIT && !turn.is_called {

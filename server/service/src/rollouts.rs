@@ -35,12 +35,10 @@ impl Service {
             self.admit_rollout(caller, request.service.as_ref(), ServiceRight::Operate)?;
         let action = request.action();
         let signature = audit::signed(request.signature, &user);
-        catalog::check_signature(&signature).map_err(from_error)?;
+        catalog::check_signature(&signature)?;
         self.catch_up().await;
         if action == RolloutAction::Start {
-            Box::pin(require_canary(admin, &service))
-                .await
-                .map_err(from_error)?;
+            Box::pin(require_canary(admin, &service)).await?;
         }
         let current = current(&admin.member.catalog(), &service, action, signature.at_ms);
         let mut warnings = Box::pin(warnings(admin, &service, &current.unwrap_or_default())).await;
@@ -101,12 +99,12 @@ impl Service {
         request: v1::ListRolloutsRequest,
     ) -> Result<v1::ListRolloutsResponse, ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let namespace = match request.namespace.as_str() {
             "" => DEFAULT_NAMESPACE,
             namespace => namespace,
         };
-        let filtered = user.admit_listing(namespace).map_err(from_error)?;
+        let filtered = user.admit_listing(namespace)?;
         self.catch_up().await;
         let catalog = admin.member.catalog();
         let listed = rollouts::all(&catalog).filter(|(service, rollout)| {
@@ -128,9 +126,9 @@ impl Service {
         right: ServiceRight,
     ) -> Result<(&Admin, User, ServiceKey), ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        let service = convert::service_key(service).map_err(from_error)?;
-        user.require(&service, right).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
+        let service = convert::service_key(service)?;
+        user.require(&service, right)?;
         Ok((admin, user, service))
     }
 }

@@ -51,15 +51,14 @@ async fn converse(
     open_within: Duration,
 ) -> Result<Responses<v1::SessionResponse>, ServiceError> {
     let Ok(first) = tokio::time::timeout(open_within, requests.try_next()).await else {
-        return Err(from_error(Error::new(
-            ErrorCode::Timeout,
-            format!("no command arrived within {open_within:?}; the first command must be Open"),
-        )));
+        let why =
+            format!("no command arrived within {open_within:?}; the first command must be Open");
+        return Err(Error::new(ErrorCode::Timeout, why).into());
     };
     let Some(first) = first? else {
         return Ok(stream::empty().boxed());
     };
-    let (registry, user) = service.admit_user(&caller).map_err(from_error)?;
+    let (registry, user) = service.admit_user(&caller)?;
     let session = match registry.open_as(service.session_rights(user), first) {
         Ok(session) => Arc::new(session),
         Err(error) => {

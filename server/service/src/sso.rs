@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_auth::{Actor, AuthError, AuthState, Change, External};
 use quorate_proto::v1;
 use quorate_server_base::clock::now_ms;
-use quorate_server_base::service_error::{ServiceError, denied, from_error};
+use quorate_server_base::service_error::{ServiceError, denied};
 pub use quorate_server_node::auth::Grant;
 use quorate_server_node::auth::{Authorization, Oidc, random_text};
 use quorate_store::EtcdError;
@@ -44,16 +44,13 @@ impl Service {
         for _ in 0..MAX_ATTEMPTS {
             member.catch_up().await;
             let state = self.auth().current_state().map_err(denied)?;
-            let Some(change) = state
-                .sign_in(&person, &random_text()?)
-                .map_err(from_error)?
-            else {
+            let Some(change) = state.sign_in(&person, &random_text()?)? else {
                 let (user, ttl) = (person.user, oidc.session_ttl());
                 let token = self.auth().issue_session(&state, &user, ttl)?;
                 tracing::info!(?user, address = ?caller.login_source.address, "logged in by single sign-on");
                 return Ok(Session { user, token, ttl });
             };
-            quorate_auth::validate(&change).map_err(from_error)?;
+            quorate_auth::validate(&change)?;
             member.require_quorum().await.map_err(|error| {
                 let why = format!(
                     "a first login, or one after a change of groups, needs a quorum: {}",

@@ -5,7 +5,7 @@ use quorate_proto::v1;
 use quorate_proto::v1::standby_change::Change;
 use quorate_server_base::authority::{now, records};
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::{ServiceError, from_error, refused};
+use quorate_server_base::service_error::{ServiceError, refused};
 use quorate_server_catalog::{catalog, handover, installation, staging};
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks;
@@ -173,8 +173,7 @@ impl Service {
         signature: Option<v1::Signature>,
     ) -> Result<v1::StandbyStatusResponse, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
-        let mut signatures = signature.iter();
-        (signatures.try_for_each(catalog::check_signature)).map_err(from_error)?;
+        signature.iter().try_for_each(catalog::check_signature)?;
         let change = member.change_standby(identity.actor(), change);
         Box::pin(self.audited_as(caller, action, signature, change)).await?;
         // Edge nodes and links then work when a promotion returns. After a failure, the leader completes it.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_alert::Problem;
 use quorate_proto::v1;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_diagnosis::call_problems;
 use quorate_server_node::member::Member;
 use quorate_traffic::view::{self, CallProblem};
@@ -120,8 +120,8 @@ impl Service {
     /// `limit` applies to each list; 0 is the default.
     pub async fn top(&self, caller: &Caller, limit: u32) -> Result<Top, ServiceError> {
         let member = self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        let filtered = user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
+        let filtered = user.admit_listing(ALL_NAMESPACES)?;
         let (interval, ranking) = (member.traffic().interval(), Box::pin(rank(member.clone())));
         let ranking = admin.ranking.get(interval, ranking).await?;
         let is_visible = |namespace: &str, name: &str| {

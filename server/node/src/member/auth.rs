@@ -9,7 +9,7 @@ use quorate_proto::log::{Amendment, Attributed, AuthChange, Command};
 use quorate_proto::v1::change_answer::Outcome;
 use quorate_proto::v1::{ChangeAnswer, ServiceScope};
 use quorate_raft::{PeerAnswer, PeerRequest, Reply};
-use quorate_server_base::service_error::{ServiceError, from_error, no_leader};
+use quorate_server_base::service_error::{ServiceError, no_leader};
 
 use super::{Member, mismatch};
 
@@ -30,7 +30,7 @@ impl Member {
 
     /// Changes users, roles or rights.
     pub async fn change_auth(&self, by: Actor<'_>, change: Change) -> Result<(), ServiceError> {
-        quorate_auth::validate(&change).map_err(from_error)?;
+        quorate_auth::validate(&change)?;
         let change = Some(change);
         self.propose(by, Vec::new(), Op::Auth(AuthChange { change }))
             .await

@@ -13,7 +13,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{LeaseGrantResponse, RangeRequest, TxnRequest, TxnResponse};
 use quorate_proto::log::LeaseGrant;
 use quorate_registry::Limit;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_share::{Tally, Usage};
 use quorate_types::Error;
 
@@ -120,10 +120,7 @@ impl Member {
             };
             // Whose the grants in flight are is not known.
             (usage.total, usage.held) = (usage.total + others, usage.held + others);
-            limits
-                .leases
-                .check_share("lease", usage)
-                .map_err(from_error)?;
+            limits.leases.check_share("lease", usage)?;
         }
         Ok((reservation, others))
     }
@@ -182,7 +179,7 @@ impl Member {
             });
         if limits.waiters.is_reached(count) {
             let admitted = limits.waiters.check("waiter", count);
-            admitted.map_err(from_error)?;
+            admitted?;
         }
         Ok(Some(reservation))
     }

@@ -7,7 +7,7 @@ use quorate_proto::v1::{self, Refusal, RefusalReason, edge_request, edge_respons
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::{MAX_LAGGARDS, Registry};
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::policies;
 
 use super::{Member, former_edges};
@@ -25,7 +25,7 @@ pub async fn count(
     request: v1::PolicyCensusRequest,
 ) -> Result<v1::PolicyStatusResponse, ServiceError> {
     away(move || {
-        let scope = policies::scope_of(request.service.as_ref()).map_err(from_error)?;
+        let scope = policies::scope_of(request.service.as_ref())?;
         Ok(registry.policy_census(&scope, request.revision))
     })
     .await

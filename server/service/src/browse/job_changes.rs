@@ -7,7 +7,7 @@ use quorate_proto::etcdserverpb::PutRequest;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_server_base::readable;
 use quorate_server_base::role_json::prefix_range;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_node::auth::Identity;
 use quorate_server_node::member::Member;
 use quorate_timetable::millis;
@@ -101,7 +101,7 @@ impl Service {
                 && rights.may_access(Access::Write, &key, &end)
         };
         let (member, identity) = self.admit_keys(caller, is_allowed).await?;
-        check_name("job", name).map_err(from_error)?;
+        check_name("job", name)?;
         require_quorum(member).await?;
         Ok((member, identity, prefix))
     }

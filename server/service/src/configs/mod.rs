@@ -181,7 +181,7 @@ impl Service {
     /// Admits any user, and waits briefly for the newest documents and rights. The operation checks each document.
     async fn admit_configs(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
         self.admit_anyone(caller)?;
-        let admitted = self.admit_operator(caller).map_err(from_error)?;
+        let admitted = self.admit_operator(caller)?;
         self.catch_up().await;
         Ok(admitted)
     }
@@ -198,7 +198,7 @@ fn require(
     let key = key.map_err(|error| {
         ServiceError::invalid_argument(error.message().replacen("service", "document", 1))
     })?;
-    user.require_on_document(&key, right).map_err(from_error)?;
+    user.require_on_document(&key, right)?;
     Ok(key)
 }
 
@@ -210,7 +210,7 @@ impl Change {
         force: bool,
     ) -> Result<Self, ServiceError> {
         let signature = audit::signed(signature, &user);
-        catalog::check_signature(&signature).map_err(from_error)?;
+        catalog::check_signature(&signature)?;
         Ok(Self {
             user,
             member: admin.member.clone(),

@@ -6,7 +6,7 @@ use quorate_proto::{convert, v1};
 use quorate_rollout::Outcome;
 use quorate_rollout::releases::Judge;
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::configs;
 use quorate_server_node::member::Member;
 use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
@@ -161,7 +161,7 @@ impl Service {
             require(&user, request.document.as_ref(), ReadConfig)?,
             &admin.member,
         );
-        let mut document = configs::existing(&member.catalog(), &key).map_err(from_error)?;
+        let mut document = configs::existing(&member.catalog(), &key)?;
         let target = active_release(&document).and_then(|release| release.target.as_ref());
         let is_releasing = active_release(&document).is_some();
         let is_grouped = configs::group_of(&document).is_some();

@@ -7,7 +7,7 @@ use quorate_documents::state::{candidate, state_of};
 use quorate_proto::convert;
 use quorate_proto::v1::{ConfigDocument, ConfigVersionState, RolloutState, Signature};
 use quorate_server_base::blocking::away;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::configs;
 use quorate_store::Catalog;
 use quorate_types::ServiceKey;
@@ -66,7 +66,7 @@ impl Service {
         service: &ServiceKey,
     ) -> Result<Vec<DocumentEvent>, ServiceError> {
         let member = self.admit_inspection(caller, service)?.member.clone();
-        let (_, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (_, user) = self.admit_operator(caller)?;
         let read = Box::pin(member.documents_read_by(service)).await;
         away(move || {
             let catalog = member.catalog();

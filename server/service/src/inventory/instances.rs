@@ -47,7 +47,7 @@ impl Service {
             service: Some(key.into()),
             ..Default::default()
         };
-        let owners = admin.registry.owners(key).await.map_err(from_error)?;
+        let owners = admin.registry.owners(key).await?;
         let suspects = v1::RegistryInspect {
             suspects: true,
             ..request()
@@ -140,8 +140,8 @@ impl Service {
         key: &ServiceKey,
     ) -> Result<&Admin, ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
-        user.require(key, Discover).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
+        user.require(key, Discover)?;
         Ok(admin)
     }
 }

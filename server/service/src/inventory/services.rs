@@ -85,21 +85,21 @@ impl Service {
         filter: &ServiceFilter,
     ) -> Result<ServiceListing, ServiceError> {
         self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller).map_err(from_error)?;
+        let (admin, user) = self.admit_operator(caller)?;
         let scope = match &*filter.namespace {
             ALL_NAMESPACES => None,
-            namespace => Some(ServiceKey::new(namespace, "any").map_err(from_error)?),
+            namespace => Some(ServiceKey::new(namespace, "any")?),
         };
         let after = filter
             .after
             .as_ref()
             .map(|key| convert::service_key(Some(key)));
-        let after = after.transpose().map_err(from_error)?;
+        let after = after.transpose()?;
         let mut listing = ServiceListing {
-            filtered: user.admit_listing(&filter.namespace).map_err(from_error)?,
+            filtered: user.admit_listing(&filter.namespace)?,
             ..ServiceListing::default()
         };
-        let sees_all = !user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        let sees_all = !user.admit_listing(ALL_NAMESPACES)?;
         let census = admin.census(CENSUS_MAX_AGE).await?;
         let services = (census.services.as_ref()).map_err(|error| from_error(error.clone()))?;
         let has_words = |key: &ServiceKey| {

@@ -39,8 +39,7 @@ impl Service {
             return Err(from_error(Error::new(ErrorCode::InvalidArgument, why)));
         }
         if !request.caller.is_empty() {
-            let name = parse_service(&request.caller, service.namespace());
-            request.caller = qualified_name(&name.map_err(from_error)?);
+            request.caller = qualified_name(&parse_service(&request.caller, service.namespace())?);
         }
         let catalog = admin.member.catalog();
         let mut draft = Draft::new(&catalog);

@@ -38,12 +38,12 @@ impl Service {
     ) -> Result<v1::PolicyChanges, ServiceError> {
         let (admin, user) = self.admit_policies(caller).await?;
         // The text of a user without any right is not parsed.
-        user.admit_listing(ALL_NAMESPACES).map_err(from_error)?;
+        user.admit_listing(ALL_NAMESPACES)?;
         let only = request
             .service
             .as_ref()
             .map(|key| policies::scope_of(Some(key)));
-        let only = only.transpose().map_err(from_error)?;
+        let only = only.transpose()?;
         let sources = read_file(admin, &user, request.text, request.namespace, only).await?;
         let edit = |source: Source| Edit {
             scope: source.document.scope().clone(),
@@ -67,7 +67,7 @@ impl Service {
     ) -> Result<v1::PolicyChanges, ServiceError> {
         let (admin, user) = self.admit_policies(caller).await?;
         let edit = Edit {
-            scope: policies::scope_of(request.service.as_ref()).map_err(from_error)?,
+            scope: policies::scope_of(request.service.as_ref())?,
             source: None,
             action: "delete".to_owned(),
             is_authored: false,
@@ -86,7 +86,7 @@ impl Service {
         request: v1::RollbackPolicyRequest,
     ) -> Result<v1::PolicyChanges, ServiceError> {
         let (admin, user) = self.admit_policies(caller).await?;
-        let scope = policies::scope_of(request.service.as_ref()).map_err(from_error)?;
+        let scope = policies::scope_of(request.service.as_ref())?;
         let (scopes, revision) = (vec![scope.clone()], request.to_revision);
         let edits =
             move |catalog: &Catalog| Ok(vec![policies::rollback(catalog, &scope, revision)?]);
@@ -104,7 +104,7 @@ impl Service {
     /// Admits any user, and waits briefly for the newest policies and rights. The operation checks each scope.
     async fn admit_policies(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
         self.admit_anyone(caller)?;
-        let admitted = self.admit_operator(caller).map_err(from_error)?;
+        let admitted = self.admit_operator(caller)?;
         self.catch_up().await;
         Ok(admitted)
     }
@@ -116,8 +116,8 @@ impl Service {
         key: Option<&v1::ServiceKey>,
     ) -> Result<(&Admin, User, Scope), ServiceError> {
         let (admin, user) = self.admit_policies(caller).await?;
-        let scope = policies::scope_of(key).map_err(from_error)?;
-        require_discover(&user, &scope).map_err(from_error)?;
+        let scope = policies::scope_of(key)?;
+        require_discover(&user, &scope)?;
         Ok((admin, user, scope))
     }
 }
@@ -144,7 +144,7 @@ async fn change(
     };
     if is_dry_run {
         for scope in &scopes {
-            require_discover(user, scope).map_err(from_error)?;
+            require_discover(user, scope)?;
         }
         let planned = plan(admin.member.catalog()).await?;
         let mut outcome = planned.outcome;
@@ -155,13 +155,12 @@ async fn change(
     }
     let scopes: Vec<_> = scopes.iter().map(services_of).collect();
     for scope in &scopes {
-        user.require_all(scope, ServiceRight::Operate)
-            .map_err(from_error)?;
+        user.require_all(scope, ServiceRight::Operate)?;
     }
     let member = &admin.member;
     if fail_if_empty {
         let planned = plan(member.catalog()).await?;
-        check_routes(&previews(admin, planned.after, planned.outcome).await).map_err(from_error)?;
+        check_routes(&previews(admin, planned.after, planned.outcome).await)?;
     }
     let amend = |catalog| {
         let planned = plan(catalog);
@@ -248,11 +247,7 @@ async fn instances(admin: &Admin, service: &ServiceKey) -> Result<Vec<Instance>,
         service: Some(service.into()),
         selector: String::new(),
     };
-    let found = admin
-        .registry
-        .discover(&request)
-        .await
-        .map_err(from_error)?;
+    let found = admin.registry.discover(&request).await?;
     let all = found.snapshot.unwrap_or_default().instances.into_iter();
     let all = Vec::from_iter(all.filter_map(|one| convert::instance(Some(one)).ok()));
     Ok(worker::endpoints(all).into_owned())

@@ -29,9 +29,8 @@ impl Service {
         let (admin, _, scope) = self.admit_policy_reader(caller, key).await?;
         let catalog = admin.member.catalog();
         if request.revision > 0 {
-            let document = policies::revision(&catalog, &scope, request.revision);
             return Ok(v1::GetPolicyResponse {
-                document: Some(document.map_err(from_error)?),
+                document: Some(policies::revision(&catalog, &scope, request.revision)?),
                 ..Default::default()
             });
         }
@@ -68,7 +67,7 @@ impl Service {
     ) -> Result<v1::ListPoliciesResponse, ServiceError> {
         let (admin, user) = self.admit_policies(caller).await?;
         let mut page = v1::ListPoliciesResponse {
-            filtered: user.admit_listing(&request.namespace).map_err(from_error)?,
+            filtered: user.admit_listing(&request.namespace)?,
             ..Default::default()
         };
         let catalog = admin.member.catalog();
