@@ -203,10 +203,8 @@ async fn socket(
     } else {
         80
     };
-    let (host, port) = (
-        uri.host().unwrap_or_default(),
-        uri.port_u16().unwrap_or(default_port),
-    );
+    let host = uri.host().unwrap_or_default();
+    let port = uri.port_u16().unwrap_or(default_port);
     let addresses = quorate_http::resolve(&format!("{host}:{port}")).await?;
     Ok(quorate_tls::tcp::connect(addresses, source).await?)
 }

@@ -478,10 +478,8 @@ fn authenticates(record: &IssuedCertificate, state: &AuthState, revocations: &Re
 
 /// A member that missed one step of a rotation would be cut off by the next.
 async fn until_all_caught_up(member: &Member) -> Result<(), Error> {
-    let (wanted, deadline) = (
-        member.node().status().applied,
-        Instant::now() + CATCH_UP_TIMEOUT,
-    );
+    let wanted = member.node().status().applied;
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
         let statuses = member.member_statuses(CATCH_UP_TIMEOUT).await;
         let is_behind = |known: &&v1::MemberStatus| {

@@ -106,10 +106,8 @@ pub(super) struct Calls {
 impl Admin {
     /// The ranking of this report interval, or after `patience` the previous one.
     pub(super) async fn ranking_within(&self, patience: Duration) -> Option<Arc<Ranking>> {
-        let (interval, ranking) = (
-            self.member.traffic().interval(),
-            Box::pin(rank(self.member.clone())),
-        );
+        let interval = self.member.traffic().interval();
+        let ranking = Box::pin(rank(self.member.clone()));
         self.ranking
             .get_or_previous(interval, patience, ranking)
             .await

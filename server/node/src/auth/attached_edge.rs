@@ -189,10 +189,8 @@ impl AttachedEdge {
     /// The key, the bytes to sign, and the generation of the user's password.
     fn ticket_input(&self, name: &str, claims: &str) -> Option<(hmac::Key, Vec<u8>, u64)> {
         let state = self.auth.state();
-        let (key, user) = (
-            hmac::Key::new(hmac::HMAC_SHA256, state.token_key()?),
-            state.user(name)?,
-        );
+        let key = hmac::Key::new(hmac::HMAC_SHA256, state.token_key()?);
+        let user = state.user(name)?;
         // A token's input starts with a number.
         let signed = [
             &b"ticket "[..],

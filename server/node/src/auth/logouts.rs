@@ -104,10 +104,8 @@ impl Auth {
         let ids = catalog
             .under(LOGOUTS)
             .filter_map(|(name, _)| name.rsplit_once('/')?.1.parse().ok());
-        let (new, old) = (
-            Arc::new(ids.collect::<HashSet<u64>>()),
-            self.0.logouts.0.load_full(),
-        );
+        let new = Arc::new(ids.collect::<HashSet<u64>>());
+        let old = self.0.logouts.0.load_full();
         if new != old {
             self.0.logouts.0.store(Arc::clone(&new));
             let is_ended = |login| new.contains(&login) || old.contains(&login);

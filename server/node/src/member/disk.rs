@@ -44,10 +44,8 @@ impl FreeSpace {
     /// Blocks for the disks.
     pub(super) fn sample(config: &NodeConfig, data_dir: &Path, store: &Store) -> Self {
         let (stored, reusable) = (store.stored_bytes(), store.reclaimable_bytes());
-        let (store, log) = (
-            config.store_timer.during(|| file_system(data_dir)),
-            config.log_timer.during(|| file_system(&config.wal_dir)),
-        );
+        let store = config.store_timer.during(|| file_system(data_dir));
+        let log = config.log_timer.during(|| file_system(&config.wal_dir));
         let log = log.filter(|(device, _)| store.is_none_or(|(other, _)| other != *device));
         Self {
             store: store.map(|(_, free)| free),

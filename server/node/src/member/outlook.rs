@@ -91,11 +91,9 @@ impl Member {
 
     /// A report with only the certificates, expiries and restart problems. It reads files.
     pub(super) fn outlook(&self) -> MemberReport {
-        let (catalog, now, own) = (
-            self.catalog(),
-            authority::now(),
-            self.options().tls.outlook(),
-        );
+        let catalog = self.catalog();
+        let now = authority::now();
+        let own = self.options().tls.outlook();
         let edges = Vec::from_iter(
             self.0
                 .edge_outlooks
@@ -193,10 +191,8 @@ fn tokens(catalog: &Catalog, edges: &[Arc<Edge>], now: Duration) -> Vec<Expiry> 
 }
 
 fn client_certificates(catalog: &Catalog, now: Duration) -> Vec<Expiry> {
-    let (mut all, revocations) = (
-        records::certificates(catalog, now),
-        Revocations::of(catalog),
-    );
+    let mut all = records::certificates(catalog, now);
+    let revocations = Revocations::of(catalog);
     all.retain(|one| {
         let user = catalog.auth().user(&one.user);
         user.is_some_and(|user| !revocations.contains(&one.user, user.created(), &one.serial))

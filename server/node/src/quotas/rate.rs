@@ -107,10 +107,8 @@ impl Meter {
             }
             let began = Instant::now();
             tokio::time::sleep(SECOND).await;
-            let (mut requests, seconds) = (
-                std::mem::take(&mut *self.current.lock()),
-                began.elapsed().as_secs_f64(),
-            );
+            let mut requests = std::mem::take(&mut *self.current.lock());
+            let seconds = began.elapsed().as_secs_f64();
             for count in requests
                 .users
                 .values_mut()

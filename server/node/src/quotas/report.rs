@@ -66,10 +66,8 @@ impl ClusterUse {
                 } else {
                     u64::saturating_add
                 };
-                let (sum, part) = (
-                    resource.field(used).get_or_insert(0),
-                    resource.of(entry.used),
-                );
+                let sum = resource.field(used).get_or_insert(0);
+                let part = resource.of(entry.used);
                 *sum = merge(*sum, part.unwrap_or(0));
                 let sum = resource.field(rejections).get_or_insert(0);
                 *sum = sum.saturating_add(resource.of(entry.rejections).unwrap_or(0));

@@ -92,10 +92,8 @@ impl Delivery {
         let is_webhook = self.receiver.kind == Kind::Webhook;
         let refreshes = !is_webhook && self.refreshed.is_none_or(|last| last.elapsed() >= refresh);
         let pending = |delivery: &mut Self| {
-            let (stored, now) = (
-                alerts::with_silences(&delivery.member.catalog()),
-                alert_rules::now(delivery.started),
-            );
+            let stored = alerts::with_silences(&delivery.member.catalog());
+            let now = alert_rules::now(delivery.started);
             delivery
                 .outbox
                 .notifications(&stored, refreshes, alerts::BATCH, now)

@@ -16,10 +16,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 pub async fn raise(member: Member) {
     let mut pause = MIN_PAUSE;
     let mut logged = String::new();
-    let (held, current) = (
-        member.options().max_cluster_version,
-        member.options().cluster_version.get(),
-    );
+    let held = member.options().max_cluster_version;
+    let current = member.options().cluster_version.get();
     if held < current {
         tracing::warn!(
             "--max-cluster-version {held} has no effect, because the cluster is already at version {current}"

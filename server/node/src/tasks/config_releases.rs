@@ -183,11 +183,9 @@ async fn store(member: &Member, transitions: &[Transition]) -> Result<(), Error>
         let next = document
             .and_then(|it| it.release?.rollout)
             .unwrap_or_default();
-        let (version, percent, state) = (
-            next.number,
-            next.percent,
-            quorate_rollout::state_name(next.state()),
-        );
+        let version = next.number;
+        let percent = next.percent;
+        let state = quorate_rollout::state_name(next.state());
         // Without the reason, which may quote a validator.
         match next.state() {
             RolloutState::RolledBack => {

@@ -48,10 +48,8 @@ async fn step(member: &Member) -> Result<Duration, ServiceError> {
 
 /// A v2 client cannot compact, and etcd never needs it to. But the history of a v3 write is a client's to keep.
 async fn compact(member: &Member) -> Result<(), ServiceError> {
-    let (from, to) = (
-        member.store().compacted_revision().max(1),
-        member.store().revision(),
-    );
+    let from = member.store().compacted_revision().max(1);
+    let to = member.store().revision();
     if to - from < 2 * KEPT_REVISIONS {
         return Ok(());
     }

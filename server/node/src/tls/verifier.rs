@@ -102,11 +102,9 @@ impl Verifier {
 
 /// Why a port's list of allowed names excludes a certificate, as a predicate.
 fn unlisted(side: Side, settings: &PortTls, leaf: &quorate_tls::Certificate<'_>) -> Option<String> {
-    let (side, names, hosts) = (
-        side.name(),
-        &settings.allowed_cns,
-        &settings.allowed_hostnames,
-    );
+    let side = side.name();
+    let names = &settings.allowed_cns;
+    let hosts = &settings.allowed_hostnames;
     if !names.is_empty() && !names.contains(&leaf.common_name) {
         return Some(format!(
             "has a common name that is not in --{side}-cert-allowed-cn"

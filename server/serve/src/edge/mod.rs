@@ -105,10 +105,8 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
         .map(|path| StateFile { path, join });
     let stored = state_file.as_ref().map(StateFile::read).transpose()?;
     let own = advertised::urls_of(&config.listen_client, &bound.addresses.clients);
-    let (directory, outlook) = (
-        Arc::new(Directory::new(seeds, own, stored)),
-        watch::Sender::default(),
-    );
+    let directory = Arc::new(Directory::new(seeds, own, stored));
+    let outlook = watch::Sender::default();
     let mut options = options(
         &config,
         &arguments,

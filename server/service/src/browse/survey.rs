@@ -174,10 +174,8 @@ impl Surveyor {
 }
 
 fn take(store: &Store, previous: Option<&Figures>) -> Result<Figures, EtcdError> {
-    let (all_keys, mut survey) = (
-        VisibleKeys::new(vec![(vec![0], vec![0])]),
-        Figures::default(),
-    );
+    let all_keys = VisibleKeys::new(vec![(vec![0], vec![0])]);
+    let mut survey = Figures::default();
     let mut names = |recipe| {
         let (found, is_cut) = find(store, &all_keys, recipe, "")?;
         let count = found.len();

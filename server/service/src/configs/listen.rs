@@ -129,10 +129,8 @@ impl Service {
             return self.listen_to_copy(edge, caller, &first, requests);
         }
         let (key, mut subscription) = self.subscribe(caller, &mut first).await?;
-        let (opened, member) = (
-            subscription.open(first.report).await,
-            subscription.member.clone(),
-        );
+        let opened = subscription.open(first.report).await;
+        let member = subscription.member.clone();
         let identity = subscription.user.identity().clone();
         let lost = self.auth().lost(identity, move |rights| {
             rights.allows(key.namespace(), key.name(), ReadConfig)

@@ -25,10 +25,8 @@ impl Service {
         request: v1::GetConfigRequest,
     ) -> Result<v1::GetConfigResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
-        let (key, catalog) = (
-            require(&user, request.document.as_ref(), ReadConfig)?,
-            admin.member.catalog(),
-        );
+        let key = require(&user, request.document.as_ref(), ReadConfig)?;
+        let catalog = admin.member.catalog();
         let document = configs::existing(&catalog, &key)?;
         let number = match (
             request.version,
@@ -101,10 +99,8 @@ impl Service {
         request: v1::ListConfigVersionsRequest,
     ) -> Result<v1::ListConfigVersionsResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
-        let (key, catalog) = (
-            require(&user, request.document.as_ref(), ReadConfig)?,
-            admin.member.catalog(),
-        );
+        let key = require(&user, request.document.as_ref(), ReadConfig)?;
+        let catalog = admin.member.catalog();
         let document = Some(configs::existing(&catalog, &key)?);
         away(move || {
             Ok(v1::ListConfigVersionsResponse {
@@ -121,10 +117,8 @@ impl Service {
         request: v1::DiffConfigRequest,
     ) -> Result<v1::DiffConfigResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
-        let (key, catalog) = (
-            require(&user, request.document.as_ref(), ReadConfig)?,
-            admin.member.catalog(),
-        );
+        let key = require(&user, request.document.as_ref(), ReadConfig)?;
+        let catalog = admin.member.catalog();
         let document = configs::existing(&catalog, &key)?;
         let newest = document
             .draft
@@ -157,10 +151,8 @@ impl Service {
         request: v1::ConfigStatusRequest,
     ) -> Result<v1::ConfigStatusResponse, ServiceError> {
         let (admin, user) = self.admit_configs(caller).await?;
-        let (key, member) = (
-            require(&user, request.document.as_ref(), ReadConfig)?,
-            &admin.member,
-        );
+        let key = require(&user, request.document.as_ref(), ReadConfig)?;
+        let member = &admin.member;
         let mut document = configs::existing(&member.catalog(), &key)?;
         let target = active_release(&document).and_then(|release| release.target.as_ref());
         let is_releasing = active_release(&document).is_some();

@@ -52,10 +52,8 @@ impl Service {
         if request.action() != AlarmAction::Get {
             caller.require_writable()?;
             let (member, identity) = self.admit_if(caller, |rights| rights.is_root()).await?;
-            let (verb, kind) = (
-                request.action().as_str_name().to_lowercase(),
-                request.alarm().as_str_name(),
-            );
+            let verb = request.action().as_str_name().to_lowercase();
+            let kind = request.alarm().as_str_name();
             let action = format!("{verb} alarm {kind} of member {:x}", request.member_id);
             let changing = member.alarm(identity.actor(), request);
             let mut response = self.audited_if_enabled(caller, action, changing).await?;

@@ -45,10 +45,8 @@ impl Service {
         let mut draft = Draft::new(&catalog);
         let mut revision = draft.version(&scope).0;
         if !request.text.is_empty() {
-            let (text, namespace) = (
-                std::mem::take(&mut request.text),
-                service.namespace().to_owned(),
-            );
+            let text = std::mem::take(&mut request.text);
+            let namespace = service.namespace().to_owned();
             let edit = Edit {
                 source: read_file(admin, &user, text, namespace, Some(scope.clone()))
                     .await?

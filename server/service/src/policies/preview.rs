@@ -79,10 +79,8 @@ pub(super) async fn add(
     outcome.previews = away(move || {
         let previews = inputs.iter().map(|(instances, service, statistics)| {
             let scope = Scope::Service(service.clone());
-            let (before, after) = (
-                policy_of(&drafts[0], &scope)?,
-                policy_of(&drafts[1], &scope)?,
-            );
+            let before = policy_of(&drafts[0], &scope)?;
+            let after = policy_of(&drafts[1], &scope)?;
             Ok(estimate(
                 service,
                 [&before, &after],

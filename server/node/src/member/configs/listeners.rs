@@ -149,10 +149,8 @@ impl Member {
     /// Forgets the listeners that have left, and the content that was kept for the others.
     pub(crate) fn sweep_config_listeners(&self) {
         let Listeners { audiences, bytes } = &mut *self.configs().listeners.lock();
-        let (now, has_room) = (
-            steady_ms(),
-            bytes.iter().map(|(_, size)| size).sum::<usize>() < MAX_BYTES / 4,
-        );
+        let now = steady_ms();
+        let has_room = bytes.iter().map(|(_, size)| size).sum::<usize>() < MAX_BYTES / 4;
         audiences.retain(|_, audience| {
             audience.view.borrow().forget();
             let entries = audience.entries.values();
@@ -279,10 +277,8 @@ impl Listening {
         if let Some(entry) = &self.entry {
             entry.state.lock().record.carry_over(&mut listener);
         }
-        let (name, size) = (
-            (holder, listener.id.clone()),
-            listener.encoded_len() + STATE_BYTES,
-        );
+        let name = (holder, listener.id.clone());
+        let size = listener.encoded_len() + STATE_BYTES;
         let earlier = audience.entries.remove(&name).map(|(old, size)| {
             bytes.remove(&holder, size);
             old

@@ -27,10 +27,8 @@ pub(super) async fn end(member: &Member, limits: &OthersLimits, may_compact: imp
             continue;
         }
         let space = Space::of(member);
-        let (quota, growth) = (
-            limits.with_own(space).quota,
-            space.stored.saturating_sub(before),
-        );
+        let quota = limits.with_own(space).quota;
+        let growth = space.stored.saturating_sub(before);
         let runs_out = (growth > 0 && space.used() >= quota - quota / QUOTA_MARGIN_DIVISOR)
             || (growth >= MIN_GROWTH_ON_DISK && space.is_disk_full(true));
         if !runs_out || !store.is_compacting() {
