@@ -101,14 +101,21 @@ pub fn warn(message: impl fmt::Display) {
     drop(writeln!(std::io::stderr(), "quorate: {message}"));
 }
 
+/// A failure for a flag or a setting that is wrong.
+pub fn usage(why: impl fmt::Display) -> Failure {
+    Failure::new(Exit::Usage, why)
+}
+
+/// A failure without an exit code of its own.
+pub fn failed(why: impl fmt::Display) -> Failure {
+    Failure::new(Exit::Failed, why)
+}
+
 /// A failure to start a thread or a runtime, or to register a socket.
 pub fn no_resources(error: std::io::Error) -> Failure {
-    Failure::new(
-        Exit::Failed,
-        format!(
-            "cannot allocate a thread or file descriptor: {error}; check ulimit -u and ulimit -n"
-        ),
-    )
+    failed(format!(
+        "cannot allocate a thread or file descriptor: {error}; check ulimit -u and ulimit -n"
+    ))
 }
 
 #[cfg(test)]

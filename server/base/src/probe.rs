@@ -17,7 +17,7 @@ use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::tls_probe::Request;
 use quorate_proto::v1::{CheckRequest, Probe};
 use quorate_tls::Connector;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
@@ -27,6 +27,7 @@ pub use self::pool::{Lane, Pool, max_in_flight};
 use crate::dial::dial;
 
 use crate::printable::printable;
+use crate::service_error::invalid;
 
 /// The characters that are kept of a failed probe's output.
 const MAX_OUTPUT: usize = 320;
@@ -67,10 +68,7 @@ pub fn check(probe: &Probe) -> Result<(), Error> {
         }
         _ => return Ok(()),
     };
-    Err(Error::new(
-        ErrorCode::InvalidArgument,
-        format!("the probe {why}"),
-    ))
+    Err(invalid(format!("the probe {why}")))
 }
 
 /// Probes `host:port` once, over a new connection. `own` has the prober's certificate and CAs, for a probe over TLS.

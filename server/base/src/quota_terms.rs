@@ -4,9 +4,10 @@ use std::fmt;
 
 use quorate_auth::MAX_NAME_BYTES;
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode, ServiceKey, input};
+use quorate_types::{Error, ServiceKey, input};
 
 use crate::readable;
+use crate::service_error::invalid;
 
 /// The user or namespace that a quota limits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -180,10 +181,6 @@ fn rate(text: &str) -> Result<u64, Error> {
             "expected a rate that comes to a whole number of requests per second, such as 500, 500/s or 6000/min",
         )),
     }
-}
-
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }
 
 #[cfg(test)]

@@ -196,6 +196,11 @@ pub fn unimplemented(name: &str) -> ServiceError {
     ServiceError::unimplemented(format!("quorate {version} does not implement {name}"))
 }
 
+/// An error for an argument that is wrong.
+pub fn invalid(message: impl Into<String>) -> Error {
+    Error::new(ErrorCode::InvalidArgument, message)
+}
+
 /// An error of Quorate's own API.
 pub fn from_code(code: ErrorCode, message: &str) -> ServiceError {
     let mut error = ServiceError::new(Kind::Other, code, message);

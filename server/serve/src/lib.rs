@@ -33,7 +33,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_server_api::{FrontEnd, Methods, request_metrics};
-use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_base::failure::{Failure, no_resources, usage};
 use quorate_server_config::{Config, InitialClusterState};
 use quorate_server_data_dir::{DataDir, Identity, InitialCluster};
 use quorate_server_node::auth::{Exposure, Jwt};
@@ -80,18 +80,16 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     } else {
         InitialCluster::of(&config)
     };
-    let initial = initial.map_err(|contradiction| Failure::new(Exit::Usage, contradiction))?;
+    let initial = initial.map_err(usage)?;
     // Before anything is written.
     if let Some(jwt) = &config.auth.jwt {
-        Jwt::load(jwt).map_err(|why| Failure::new(Exit::Usage, why))?;
+        Jwt::load(jwt).map_err(usage)?;
     }
     let destination = config
         .backups
         .as_ref()
         .map(|settings| quorate_server_backup::destination(settings, &config.data_dir));
-    let destination = destination
-        .transpose()
-        .map_err(|why| Failure::new(Exit::Usage, why))?;
+    let destination = destination.transpose().map_err(usage)?;
     label_requests(&front_ends);
     for front_end in &mut front_ends {
         front_end.bind(&mut config)?;
@@ -108,8 +106,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let prepared = config.secure.enabled.then(|| prepare(&mut config));
     let (renewal, _undo) = prepared.transpose()?.unzip();
     let listeners = listeners.secure(&config)?;
-    let exposure =
-        check_exposure(&config, &listeners).map_err(|why| Failure::new(Exit::Usage, why))?;
+    let exposure = check_exposure(&config, &listeners).map_err(usage)?;
     if config.from_etcd {
         etcd_import::run(&config, &background)?;
     }

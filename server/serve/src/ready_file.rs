@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, usage};
 use quorate_server_data_dir::Identity;
 use serde::Serialize;
 
@@ -84,11 +84,8 @@ fn unfinished(path: &Path) -> PathBuf {
 }
 
 fn failure(path: &Path, error: &io::Error) -> Failure {
-    Failure::new(
-        Exit::Usage,
-        format!(
-            "cannot write the ready file {}: {error}; choose another path with --ready-file",
-            path.display()
-        ),
-    )
+    usage(format!(
+        "cannot write the ready file {}: {error}; choose another path with --ready-file",
+        path.display()
+    ))
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use quorate_server_base::authority::files::Files;
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::authority::{Authority, Holder, JoinToken, certificate, records};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, failed, usage};
 use quorate_server_base::{address, authority};
 use quorate_server_config::{CaFiles, Config};
 use quorate_server_data_dir::secure::{Enrollment, Setup, Undo};
@@ -213,12 +213,4 @@ pub(super) fn hosts(config: &Config, addresses: &Addresses) -> Vec<String> {
     let local = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
     let extra = config.secure.extra_hosts.iter().cloned();
     hosts.chain(local).chain(extra).collect()
-}
-
-fn usage(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, why)
-}
-
-fn failed(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Failed, why)
 }

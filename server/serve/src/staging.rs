@@ -1,7 +1,7 @@
 //! The start of a staging copy, perhaps with the original's configuration file.
 
 use quorate_server_base::authority::{Authority, hex, now};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, usage};
 use quorate_server_catalog::staging::SECRETS_WARNING;
 use quorate_server_config::{Config, OutsideSetting};
 use quorate_server_data_dir::Identity;
@@ -40,7 +40,7 @@ pub(super) fn restrict(config: &mut Config) -> Result<(), Failure> {
             .any(|pin| original_pins.contains(&hex(pin)))
     {
         let why = "this is a staging copy, and --ca-cert-file has the original's CA; remove it and --ca-key-file";
-        return Err(Failure::new(Exit::Usage, why));
+        return Err(usage(why));
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ use quorate_server_base::authority::{
     records, serial, sha256,
 };
 use quorate_server_base::printable::printable;
-use quorate_server_base::service_error::{ServiceError, from_error};
+use quorate_server_base::service_error::{ServiceError, from_error, invalid};
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::holder;
 use quorate_server_config::Role;
@@ -516,8 +516,4 @@ fn without_hash(token: v1::JoinToken) -> v1::JoinToken {
         secret_hash: Vec::new(),
         ..token
     }
-}
-
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }

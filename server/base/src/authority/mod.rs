@@ -27,6 +27,8 @@ use quorate_types::{Error, ErrorCode};
 use ring::digest::{SHA256, digest};
 use ring::rand::SystemRandom;
 
+use crate::service_error::invalid;
+
 pub use self::ca::Authority;
 pub use self::holder::{
     EDGE_URI_PREFIX, Holder, MEMBER_URI_PREFIX, User, canonical_host, is_host_name,
@@ -63,8 +65,4 @@ pub fn random<const N: usize>() -> Result<[u8; N], Error> {
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map_err(|_| Error::new(ErrorCode::Io, "the system has no random numbers"))?;
     Ok(bytes)
-}
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, message)
 }

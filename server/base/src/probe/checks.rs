@@ -4,7 +4,9 @@ use prost::Message as _;
 use quorate_proto::v1::probe::Kind;
 use quorate_proto::v1::{CheckProbe, CheckProbes, CheckRequest, PersistentInstance};
 use quorate_tls::Connector;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
+
+use crate::service_error::invalid;
 
 /// Maximum number of checks in one registration.
 pub const MAX_CHECKS: usize = 16;
@@ -12,7 +14,6 @@ pub const MAX_CHECKS: usize = 16;
 const MAX_BYTES: usize = 16 << 10;
 
 pub(super) fn check(all: &CheckProbes) -> Result<(), Error> {
-    let invalid = |why: &str| Error::new(ErrorCode::InvalidArgument, why);
     if all.probes.len() > MAX_CHECKS || all.encoded_len() > MAX_BYTES {
         return Err(invalid(
             "an instance may have 16 checks, with 16 KiB of URLs, headers and bodies; remove or shorten some",
@@ -32,7 +33,7 @@ pub(super) fn check(all: &CheckProbes) -> Result<(), Error> {
         }
         request.upgrade.iter().try_for_each(super::tls::check)?;
         super::http::head(request)
-            .map_err(|error| invalid(&format!("in an HTTP check, {error}; correct it")))?;
+            .map_err(|error| invalid(format!("in an HTTP check, {error}; correct it")))?;
     }
     Ok(())
 }

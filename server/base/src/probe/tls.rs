@@ -2,9 +2,10 @@
 
 use quorate_proto::v1::TlsProbe;
 use quorate_tls::Connector;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use crate::address;
+use crate::service_error::invalid;
 
 /// Maximum size of a probe's CA certificates. The definitions of all persistent instances share one size limit.
 const MAX_CA_BYTES: usize = 16 << 10;
@@ -21,10 +22,7 @@ pub(super) fn check(settings: &TlsProbe) -> Result<(), Error> {
     } else {
         return connector(settings, &Connector::default(), "localhost:1").map(drop);
     };
-    Err(Error::new(
-        ErrorCode::InvalidArgument,
-        format!("the probe {why}"),
-    ))
+    Err(invalid(format!("the probe {why}")))
 }
 
 /// The prober's `own` connector, changed as the probe of `address` says.

@@ -7,8 +7,9 @@ use prost::Message as _;
 use quorate_documents::Profiles;
 use quorate_proto::convert;
 use quorate_proto::v1::{ConfigEvent, ConfigForm, ReadConfigRequest};
+use quorate_server_base::service_error::invalid;
 use quorate_share::Tally;
-use quorate_types::{Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ServiceKey};
 
 /// Maximum total size of the copies. All users share this limit.
 const MAX_BYTES: usize = 64 << 20;
@@ -27,7 +28,6 @@ impl Name {
     /// # Errors
     /// `InvalidArgument`.
     pub fn new(user: Option<&str>, request: &ReadConfigRequest) -> Result<Self, Error> {
-        let invalid = |why| Error::new(ErrorCode::InvalidArgument, why);
         Ok(Self {
             user: user.unwrap_or_default().to_owned(),
             document: convert::service_key(request.document.as_ref())?,

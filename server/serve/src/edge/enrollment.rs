@@ -13,7 +13,7 @@ use quorate_server_base::authority::certificate::{self, Fields};
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::authority::{Authority, Holder, JoinToken, MEMBER_URI_PREFIX, now};
 use quorate_server_base::dial::{Outgoing, Policy};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, failed, usage};
 use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
 use quorate_server_edge::node::{Directory, EdgeNode, Seeds};
@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
 use super::Process;
-use super::settings::usage;
 use crate::bootstrap::enrollment::{self, ATTEMPT_TIMEOUT, FOREIGN, Failed};
 use crate::listener::Addresses;
 
@@ -138,12 +137,7 @@ impl Enrollment {
                         .after("no member has issued a certificate", &why)
                         .await
                 }
-                Err(failed) => {
-                    return Err(Failure::new(
-                        Exit::Failed,
-                        format!("cannot join: {}", reason(failed)),
-                    ));
-                }
+                Err(other) => return Err(failed(format!("cannot join: {}", reason(other)))),
             }
         }
     }

@@ -21,7 +21,7 @@ use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::http::HttpApi;
 use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, IsLocal, Origins, Router, Tasks};
 use quorate_server_base::dial::Outgoing;
-use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_base::failure::{Failure, failed, no_resources, usage};
 use quorate_server_config::{Config, Origin};
 use quorate_server_edge::gate;
 use quorate_server_edge::node::{Directory, EdgeNode, Options, Seeds, scout};
@@ -118,7 +118,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     if let Some(enrollment) = &mut enrollment {
         options.tls = enrollment.tls.subscribe();
         let issued = enrollment.placeholder(&config, &bound.addresses);
-        config.tls.client.issued = Some(issued.map_err(|error| Failure::new(Exit::Failed, error))?);
+        config.tls.client.issued = Some(issued.map_err(failed)?);
     }
     let ready_file = ReadyFile::prepare(config.ready_file.clone())?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -128,7 +128,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
     let ended = runtime.block_on(Box::pin(async {
         let mut signals = StopSignals::catch().map_err(no_resources)?;
         let listeners = bound.secure(&config)?;
-        options.exposure = Exposure::of(&config, &listeners.tls).map_err(settings::usage)?;
+        options.exposure = Exposure::of(&config, &listeners.tls).map_err(usage)?;
         tokio::spawn(Arc::clone(&listeners.tls).refresh());
         let next_start = NextStart {
             secure: config.secure.clone(),
@@ -159,7 +159,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             node.user = node.user.take().or_else(|| arguments.certificate_user());
             let (directory, auth) = (&process.options.directory, node.auth.clone());
             if let Some(why) = auth.until_exposed().now_or_never() {
-                return Err(settings::usage(why));
+                return Err(usage(why));
             }
             let (superseded, status) = (directory.superseded(), node.edge.status.clone());
             let renewing = enrollment
@@ -168,7 +168,7 @@ pub fn run(mut config: Config, mut front_ends: Vec<Box<dyn FrontEnd>>) -> Result
             let mut serving = serve(&process, node, &mut front_ends, &ready_file)?;
             tokio::select! {
                 failure = serving.node.failure() => return Err(failure),
-                why = auth.until_exposed() => return Err(settings::usage(why)),
+                why = auth.until_exposed() => return Err(usage(why)),
                 Some(never) = OptionFuture::from(renewing) => match never {},
                 never = scout::run(directory, &process.tls, Some(status)) => match never {},
                 () = superseded => drop(tokio::spawn(serving.retire())),
@@ -224,7 +224,7 @@ fn options(
                 "--take-clients needs an address at which clients reach this edge node; set --advertise-client"
             }
         };
-        return Err(Failure::new(Exit::Usage, why));
+        return Err(usage(why));
     }
     (registry.is_edge, registry.takes_referrals) = (true, takes_referrals);
     (
@@ -237,7 +237,7 @@ fn options(
         directory: Arc::clone(directory),
         outlook,
         tls: watch::channel(arguments.tls()?).1,
-        probe_tls: quorate_tls::Connector::new(&config.tls.probe).map_err(settings::usage)?,
+        probe_tls: quorate_tls::Connector::new(&config.tls.probe).map_err(usage)?,
         login: arguments.login()?,
         node: v1::EdgeNode {
             name: config.name.clone(),
@@ -374,7 +374,7 @@ impl Serving {
         node.leave().await;
         node.edge.stopping.cancel();
         let joined = tokio::task::spawn_blocking(move || threads.join()).await;
-        joined.map_err(|error| Failure::new(Exit::Failed, error))
+        joined.map_err(failed)
     }
 
     /// Closes all connections, so that clients register and subscribe again.

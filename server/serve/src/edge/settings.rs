@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Arg, Args};
 use quorate_server_base::dial::{Outgoing, Policy};
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, usage};
 use quorate_server_config::{Config, FrontEndSettings};
 use quorate_server_edge::node::Login;
 use quorate_tls::{ClientOptions, Connector};
@@ -193,8 +193,4 @@ pub(super) fn restrict(config: &mut Config) -> Result<(), Failure> {
             .into_owned();
     }
     Ok(())
-}
-
-pub(super) fn usage(why: impl std::fmt::Display) -> Failure {
-    Failure::new(Exit::Usage, why)
 }

@@ -4,12 +4,10 @@ use std::path::PathBuf;
 
 use quorate_proto::v1::ClusterIdentity;
 use quorate_server_base::authority::files;
-use quorate_server_base::failure::Failure;
+use quorate_server_base::failure::{Failure, usage};
 use quorate_server_edge::node::Learned;
 use quorate_types::input;
 use serde::{Deserialize, Serialize};
-
-use super::settings::usage;
 
 const FORMAT: u32 = 1;
 const MAX_BYTES: usize = 1 << 20;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use quorate_server_api::listening::{Listening, SocketOptions, bind};
 use quorate_server_base::address;
 use quorate_server_base::dial::Outgoing;
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, usage};
 use quorate_server_config::{Config, ListenAddress};
 use quorate_server_node::tls::Tls;
 
@@ -85,7 +85,7 @@ impl Bound {
             .chain(&addresses.front_ends)
             .map(Vec::as_slice);
         let tls = Tls::load(config, &bound.collect::<Vec<_>>());
-        let tls = tls.map_err(|error| Failure::new(Exit::Usage, format!("{error:#}")))?;
+        let tls = tls.map_err(|error| usage(format!("{error:#}")))?;
         quorate_server_base::peer_client::use_tls(Outgoing {
             source: config.etcd.peer_source,
             ..tls.to_peers.clone().unwrap_or_default()
@@ -133,6 +133,8 @@ fn tcp_addresses(sockets: &[Listening]) -> Vec<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_server_base::failure::Exit;
+
     use super::*;
 
     #[test]

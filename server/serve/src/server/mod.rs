@@ -15,7 +15,7 @@ use quorate_registry::{Planner, Registry, SystemClock};
 use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::http::HttpApi;
 use quorate_server_api::{BrowserPolicy, Budget, FrontEnd, Host, Origins, Router, Tasks};
-use quorate_server_base::failure::{Exit, Failure, no_resources};
+use quorate_server_base::failure::{Failure, failed, no_resources, usage};
 use quorate_server_config as config;
 use quorate_server_config::{Config, Transport};
 use quorate_server_data_dir::{DataDir, Origin};
@@ -95,7 +95,7 @@ impl Server {
             let peers = Arc::clone(&peers);
             tokio::task::spawn_blocking(move || state::open(&data_dir, &options, peers, thread))
                 .await
-                .map_err(|error| Failure::new(Exit::Failed, error))??
+                .map_err(failed)??
         };
         let identity = data_dir.identity();
         admission.attach(
@@ -127,7 +127,7 @@ impl Server {
             data_dir.path(),
             exposure,
         )
-        .map_err(|why| Failure::new(Exit::Usage, why))?;
+        .map_err(usage)?;
         member.report_issuers_of(&auth);
         let mut keepers = Tasks::default();
         let bootstrapped = (identity.began_new_cluster() && !config.force_new_cluster)
@@ -404,7 +404,7 @@ impl Server {
         let identity = data_dir.identity();
         if identity.origin() == Origin::Joined {
             let joined = bootstrap::join(self.member.node(), config, identity).await;
-            joined.map_err(|why| Failure::new(Exit::Failed, why))?;
+            joined.map_err(failed)?;
         }
         auth_copy::before_ready(&self.auth).await;
         self.secured.cancelled().await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_server_base::failure::{Exit, Failure};
+use quorate_server_base::failure::{Failure, failed, usage};
 use quorate_server_data_dir::DataDir;
 use quorate_server_node::tasks::{cluster_version, corruption_check};
 use tonic_health::ServingStatus;
@@ -46,7 +46,7 @@ impl Server {
                 // What is on the disk is no longer known. The next start recovers from it.
                 Err(state::failure(data_dir.path(), fault.code(), &fault))
             }
-            why = self.exposed.clone() => Err(Failure::new(Exit::Usage, why)),
+            why = self.exposed.clone() => Err(usage(why)),
             failure = state::until_lost(data_dir) => Err(failure),
             failure = cluster_version::follow(&self.member, data_dir) => Err(failure),
             doubted = corruption_check::is_doubted(&self.member) => Err(doubted),
@@ -78,7 +78,7 @@ impl Server {
         let threads = self.threads;
         tokio::task::spawn_blocking(move || threads.join())
             .await
-            .map_err(|error| Failure::new(Exit::Failed, error))?;
+            .map_err(failed)?;
         self.member
             .finish_chores(CHORES_WITHIN.min(drain_timeout))
             .await;

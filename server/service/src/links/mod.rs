@@ -11,11 +11,11 @@ use quorate_proto::v1::change_links_request::Change;
 use quorate_server_base::address;
 use quorate_server_base::authority::{random, records, sha256};
 use quorate_server_base::links::{state, token};
-use quorate_server_base::service_error::ServiceError;
+use quorate_server_base::service_error::{ServiceError, invalid};
 use quorate_server_catalog::{Catalog, links};
 use quorate_server_node::member::Member;
 use quorate_server_node::tasks::links::check_token;
-use quorate_types::{Error, ErrorCode, origin};
+use quorate_types::{Error, origin};
 
 use super::diagnosis::REPORT_TIMEOUT;
 use super::{ALL_NAMESPACES, Caller, Service, audit};
@@ -194,10 +194,6 @@ fn plan(
         }
     };
     Ok((amendment, response))
-}
-
-fn invalid(why: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, why)
 }
 
 /// Puts a new token into the response, and returns the hash of its secret.
