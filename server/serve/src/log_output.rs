@@ -6,11 +6,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use chrono::{DateTime, NaiveDateTime, TimeDelta};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use quorate_server_base::clock::now_ms;
 use quorate_server_config::{LogRotation, LogTarget};
 
 use crate::logging::queue::Queue;
@@ -166,8 +167,7 @@ fn open_for_append(path: &Path) -> io::Result<File> {
 }
 
 fn now() -> NaiveDateTime {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    let time = DateTime::from_timestamp_millis(since.unwrap_or_default().as_millis() as i64);
+    let time = DateTime::from_timestamp_millis(now_ms().cast_signed());
     time.unwrap_or_default().naive_utc()
 }
 

@@ -1,7 +1,6 @@
 //! The options of a server's parts, derived from its configuration.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_raft::Suffrage;
 use quorate_registry::{NodeOptions, RegistryOptions};
@@ -109,9 +108,7 @@ pub(super) fn registry_options(
 
 /// The options that members and edge nodes share, without any id.
 pub(super) fn session_options(config: &Config, client_urls: &[String]) -> RegistryOptions {
-    let epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_micros() as u64);
+    let epoch = quorate_server_base::authority::now().as_micros() as u64;
     let mut options = RegistryOptions::new(epoch, 0, 0);
     let addresses = client_urls.iter().map(|url| address::bare(url));
     let is_reachable = |url: &&str| address::defect(url, false).is_none() && !address::is_unix(url);

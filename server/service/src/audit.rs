@@ -3,13 +3,14 @@
 //! The registry's admin changes carry their record in the same log entry (`admin`). Other changes cannot, so their
 //! record is written first: then no cancelled call, crash or removal of this member leaves a change without one.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use prost::Message;
 use quorate_auth::Actor;
 use quorate_proto::log::{Amendment, Document};
 use quorate_proto::v1;
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
@@ -94,9 +95,8 @@ impl Service {
 
 /// The audit information: the client's author and reason, plus the time and the user, which the server sets.
 pub(super) fn signed(signature: Option<v1::Signature>, user: &User) -> v1::Signature {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
     v1::Signature {
-        at_ms: now.unwrap_or_default().as_millis() as u64,
+        at_ms: now_ms(),
         user: user.identity().name().unwrap_or_default().to_owned(),
         ..signature.unwrap_or_default()
     }

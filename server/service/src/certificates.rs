@@ -75,11 +75,7 @@ impl Service {
             authority.issue(&Holder::Member(Vec::new()), &key, ENROLLED_LIFETIME, now())?;
         let still_valid = |catalog: &Catalog| {
             records::redeem_token(catalog, &request.token_id, &request.secret, now())?;
-            let only_the_record = Amendment {
-                version: catalog.version(),
-                ..Amendment::default()
-            };
-            Ok((only_the_record, ()))
+            Ok((catalog::unchanged(catalog), ()))
         };
         amend(member, Actor::Server, action, still_valid).await?;
         let members = member.node().members().into_iter();

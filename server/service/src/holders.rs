@@ -4,7 +4,7 @@ use quorate_auth::{Access, Rights};
 use quorate_proto::calls::MAX_ANNOUNCED_HOLDERS;
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::v1;
-use quorate_server_base::service_error::{ServiceError, denied};
+use quorate_server_base::service_error::ServiceError;
 
 use super::{Caller, Service};
 
@@ -36,9 +36,7 @@ impl Service {
                 is_allowed == Some(true)
             });
         };
-        self.auth()
-            .with_rights(&identity, keep_allowed)
-            .map_err(denied)?;
+        self.rights_of(&identity, keep_allowed)?;
         for holder in &mut holders {
             for name in [&mut holder.host, &mut holder.program] {
                 *name = name.chars().take(MAX_NAME_CHARS).collect();

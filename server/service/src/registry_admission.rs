@@ -430,7 +430,7 @@ pub(super) fn overlap(a: &v1::ServiceScope, b: &v1::ServiceScope) -> bool {
             || (b.prefix && a.name.starts_with(&b.name)))
 }
 
-fn or_default(namespace: &str) -> &str {
+pub(super) fn or_default(namespace: &str) -> &str {
     if namespace.is_empty() {
         DEFAULT_NAMESPACE
     } else {

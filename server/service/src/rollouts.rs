@@ -9,11 +9,12 @@ use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_catalog::{catalog, policies, rollouts};
 
 use quorate_store::Catalog;
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
+use quorate_types::{Error, ErrorCode, ServiceKey};
 
 use super::admin::Admin;
 use super::registry_admission::{ALL_NAMESPACES, User, scope_of};
 use super::{Caller, Service, audit};
+use crate::registry_admission::or_default;
 
 impl Service {
     pub async fn change_rollout(
@@ -100,10 +101,7 @@ impl Service {
     ) -> Result<v1::ListRolloutsResponse, ServiceError> {
         self.admit_anyone(caller)?;
         let (admin, user) = self.admit_operator(caller)?;
-        let namespace = match request.namespace.as_str() {
-            "" => DEFAULT_NAMESPACE,
-            namespace => namespace,
-        };
+        let namespace = or_default(&request.namespace);
         let filtered = user.admit_listing(namespace)?;
         self.catch_up().await;
         let catalog = admin.member.catalog();

@@ -3,7 +3,6 @@
 use std::sync::OnceLock;
 
 use http::Request;
-use http::header::CONTENT_TYPE;
 
 use super::grpc::UNARY;
 
@@ -121,10 +120,7 @@ impl Method {
 
     pub fn of<B>(request: &Request<B>) -> Self {
         let path = request.uri().path().strip_prefix('/').unwrap_or_default();
-        let is_grpc = || {
-            let content_type = request.headers().get(CONTENT_TYPE);
-            content_type.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
-        };
+
         let Labels { rpcs, routes, all } = labels();
         let transcoded = || {
             all.iter()
@@ -132,7 +128,7 @@ impl Method {
         };
         let (api, index) = match rpcs.iter().position(|rpc| *rpc == path) {
             Some(index) => (Api::Grpc, index),
-            None if is_grpc() => (Api::Grpc, rpcs.len()),
+            None if crate::http::is_grpc(request.headers()) => (Api::Grpc, rpcs.len()),
             None => match transcoded() {
                 Some(name) => {
                     let found = rpcs.iter().position(|rpc| *rpc == name);

@@ -34,6 +34,7 @@ pub use self::holder::{
     EDGE_URI_PREFIX, Holder, MEMBER_URI_PREFIX, User, canonical_host, is_host_name,
 };
 pub use self::join_token::JoinToken;
+pub use crate::bytes_json::to_hex as hex;
 
 pub const DAY: Duration = Duration::from_secs(24 * 3600);
 /// The lifetime of a CA, and the longest of any certificate.
@@ -52,10 +53,6 @@ pub fn now() -> Duration {
 
 pub fn sha256(bytes: &[u8]) -> Vec<u8> {
     digest(&SHA256, bytes).as_ref().to_vec()
-}
-
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Bytes from the operating system's generator.

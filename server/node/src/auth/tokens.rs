@@ -8,11 +8,12 @@
 //! that the issuer still vouches for it.
 
 use std::borrow::Cow;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use quorate_auth::{AuthError, AuthState, External, User};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::{ServiceError, denied};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -64,7 +65,7 @@ impl Tokens {
         name: &str,
         ttl: Duration,
     ) -> Result<String, ServiceError> {
-        let expiry = unix_ms().saturating_add(millis(ttl));
+        let expiry = now_ms().saturating_add(millis(ttl));
         if let Some(jwt) = &self.jwt {
             return jwt.sign(name, state.revision(), expiry / 1_000);
         }
@@ -78,7 +79,7 @@ impl Tokens {
         name: &str,
         ttl: Duration,
     ) -> Result<String, ServiceError> {
-        self.issue_simple(state, name, unix_ms().saturating_add(millis(ttl)))
+        self.issue_simple(state, name, now_ms().saturating_add(millis(ttl)))
     }
 
     fn issue_simple(
@@ -99,7 +100,7 @@ impl Tokens {
     /// The sender that a token proves. Only its first use at this member costs a signature check.
     pub(super) fn verify(&self, state: &AuthState, token: &[u8]) -> Result<Identity, AuthError> {
         let key = state.token_key().ok_or(AuthError::NotEnabled)?;
-        let now = unix_ms();
+        let now = now_ms();
         let entry = match self.is_delegated {
             true => delegated_entry(token),
             false => token.into(),
@@ -115,7 +116,7 @@ impl Tokens {
 
     /// The Unix time in ms until which a member that has never seen the token would accept it, or later.
     pub(super) fn latest_expiry(&self, state: &AuthState, token: &[u8]) -> u64 {
-        let now = unix_ms();
+        let now = now_ms();
         let verified = state
             .token_key()
             .and_then(|key| self.verify_signature(state, key, token, now).ok());
@@ -248,14 +249,6 @@ pub(super) fn sha256(data: impl AsRef<[u8]>) -> String {
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn unix_ms() -> u64 {
-    millis(
-        SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default(),
-    )
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Builds this member's status report, and collects the other members' reports.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use quorate_proto::etcdserverpb::{AlarmMember, StatusResponse};
@@ -10,6 +10,7 @@ use quorate_proto::v1::{
 };
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::blocking::away;
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::no_leader;
 use quorate_server_base::standby_lag::Lag;
 use quorate_server_base::version::ETCD_VERSION;
@@ -100,7 +101,7 @@ impl Member {
             resources: Some(self.resource_report()),
             auto_compaction: self.options().auto_compaction,
             fsync_micros: fsyncs.map(|time| time.as_micros() as u64).collect(),
-            unix_ms: unix_ms(),
+            unix_ms: now_ms().cast_signed(),
             backups: self.backups().lock().report(Instant::now()),
             issuers: self
                 .0
@@ -166,7 +167,7 @@ impl Member {
                 is_learner: known.is_learner,
                 ..MemberStatus::default()
             };
-            let (sent, sent_ms) = (Instant::now(), unix_ms());
+            let (sent, sent_ms) = (Instant::now(), now_ms().cast_signed());
             let queried = tokio::time::timeout(timeout, self.query_report(known.id)).await;
             let late = |_| Err(format!("no response within {} ms", timeout.as_millis()));
             match queried.unwrap_or_else(late) {
@@ -203,9 +204,4 @@ impl Member {
 fn alarm_text(alarm: &AlarmMember) -> String {
     let kind = alarm.alarm().as_str_name();
     format!("memberID:{} alarm:{kind}", alarm.member_id)
-}
-
-fn unix_ms() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, |now| now.as_millis() as i64)
 }

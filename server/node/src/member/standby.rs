@@ -1,12 +1,12 @@
 //! Proposes changes of the standby state, and reports that state.
 
 use std::sync::atomic::Ordering;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use quorate_auth::Actor;
 use quorate_proto::log::command::Op;
 use quorate_proto::v1::standby_change::Change;
 use quorate_proto::v1::{StandbyChange, StandbyState, StandbyStatusResponse};
+use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::installation;
 
@@ -43,11 +43,11 @@ impl Member {
     /// The state as it is applied here.
     pub fn standby_status(&self) -> StandbyStatusResponse {
         let (revision, state) = self.store().standby();
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+
         StandbyStatusResponse {
             header: Some(self.header_at(revision)),
             state: Some(state).filter(|state| *state != StandbyState::default()),
-            now_ms: now.unwrap_or_default().as_millis() as u64,
+            now_ms: now_ms(),
             ..StandbyStatusResponse::default()
         }
     }

@@ -1,7 +1,7 @@
 //! Separates gRPC from other HTTP requests, for etcd's `--listen-client-http-urls`.
 
-use http::header::CONTENT_TYPE;
 use http::{HeaderMap, Response, StatusCode};
+use quorate_server_api::http::is_grpc;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -31,9 +31,4 @@ impl Protocols {
             _ => None,
         }
     }
-}
-
-pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
-    let kind = headers.get(CONTENT_TYPE);
-    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
 }

@@ -11,10 +11,10 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
+use quorate_server_api::http::is_grpc;
 use tonic::Status;
 
 use super::connection::Connection;
-use super::protocols::is_grpc;
 
 /// The longest life of such a connection.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(3);

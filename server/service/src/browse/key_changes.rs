@@ -20,6 +20,7 @@ use utoipa::ToSchema;
 
 use super::keys::no_such_key;
 use super::{key_count, reason, require_quorum};
+use crate::wait_queue::equals;
 use crate::{Caller, Service};
 
 /// The outcome of a change of keys.
@@ -53,13 +54,9 @@ impl Guarded {
 
     /// Requires that the key was last put at a revision; 0 if it must not exist.
     fn if_unchanged(&mut self, key: &[u8], mod_revision: i64) {
-        self.txn.compare.push(Compare {
-            result: CompareResult::Equal.into(),
-            target: CompareTarget::Mod.into(),
-            key: key.to_vec(),
-            range_end: Vec::new(),
-            target_union: Some(TargetUnion::ModRevision(mod_revision)),
-        });
+        let expected = TargetUnion::ModRevision(mod_revision);
+        let compare = equals(key, CompareTarget::Mod, expected);
+        self.txn.compare.push(compare);
         let key = AnyBytes::from(key);
         self.conflict = match mod_revision {
             0 => format!("key {key} already exists"),

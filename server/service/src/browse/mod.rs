@@ -61,7 +61,7 @@ impl Service {
         Ok((found, reading))
     }
 
-    fn rights_of<T>(
+    pub(crate) fn rights_of<T>(
         &self,
         identity: &Identity,
         look: impl FnOnce(&Rights<'_>) -> T,

@@ -9,10 +9,10 @@ use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::configs;
 use quorate_server_node::member::Member;
-use quorate_types::{DEFAULT_NAMESPACE, ServiceKey};
+use quorate_types::ServiceKey;
 
 use super::{require, review};
-use crate::registry_admission::ALL_NAMESPACES;
+use crate::registry_admission::{ALL_NAMESPACES, or_default};
 use crate::{Caller, Service};
 
 const DEFAULT_LISTED: usize = 100;
@@ -56,9 +56,7 @@ impl Service {
         let (member, catalog) = (admin.member.clone(), admin.member.catalog());
         let is_review = request.compare_rules;
         let list = move || {
-            let namespace = Some(&*request.namespace)
-                .filter(|name| !name.is_empty())
-                .unwrap_or(DEFAULT_NAMESPACE);
+            let namespace = or_default(&request.namespace);
             let all = configs::all(&catalog)
                 .filter(|(key, _)| [ALL_NAMESPACES, key.namespace()].contains(&namespace));
             let readable = all.filter(|(key, _)| user.require_on_document(key, ReadConfig).is_ok());

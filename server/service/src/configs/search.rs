@@ -5,10 +5,9 @@ use quorate_documents::search::Query;
 use quorate_proto::v1;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::configs;
-use quorate_types::DEFAULT_NAMESPACE;
 
 use super::review;
-use crate::registry_admission::ALL_NAMESPACES;
+use crate::registry_admission::{ALL_NAMESPACES, or_default};
 use crate::{Caller, Service};
 
 const DEFAULT_LIMIT: u32 = 50;
@@ -29,9 +28,7 @@ impl Service {
         };
         let catalog = admin.member.catalog();
         review(move || {
-            let namespace = Some(&*request.namespace)
-                .filter(|name| !name.is_empty())
-                .unwrap_or(DEFAULT_NAMESPACE);
+            let namespace = or_default(&request.namespace);
             let after = request.after.unwrap_or_default();
             let readable = configs::all(&catalog).filter(|(key, _)| {
                 [ALL_NAMESPACES, key.namespace()].contains(&namespace)

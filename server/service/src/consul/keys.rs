@@ -68,13 +68,8 @@ impl Service {
         key: &str,
         scope: Scope,
     ) -> Result<Found, ServiceError> {
-        let readable = || {
-            self.auth()
-                .with_rights(identity, |rights| {
-                    VisibleKeys::new(rights.key_ranges(Access::Read))
-                })
-                .map_err(denied)
-        };
+        let keys = |rights: &Rights<'_>| VisibleKeys::new(rights.key_ranges(Access::Read));
+        let readable = || self.rights_of(identity, keys);
         loop {
             let visible = readable()?;
             let (store, request) = (member.store().clone(), (key.to_owned(), visible.clone()));

@@ -62,11 +62,7 @@ impl Service {
         let is_allowed = |rights: &Rights<'_>| {
             owns(&identity, rights, &session) && leases.is_writable(id.lease, rights) != Some(false)
         };
-        if !self
-            .auth()
-            .with_rights(&identity, is_allowed)
-            .map_err(denied)?
-        {
+        if !self.rights_of(&identity, is_allowed)? {
             return Err(denied(AuthError::PermissionDenied));
         }
         let ttls = member.lease_renew(&[id.lease]).await?;
@@ -98,7 +94,7 @@ impl Service {
                 let filter = |rights: &Rights<'_>| {
                     found.retain(|one| id.is_some() || owns(&identity, rights, one))
                 };
-                self.auth().with_rights(&identity, filter).map_err(denied)?;
+                self.rights_of(&identity, filter)?;
                 return Ok(wait.finish(found, index));
             }
             wait.until(async { changes.changed().await.unwrap_or_default() })

@@ -10,10 +10,10 @@ use quorate_server_catalog::policies;
 use quorate_server_catalog::policies::Draft;
 use quorate_server_node::member::policy_census;
 use quorate_traffic::name_matches;
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode};
+use quorate_types::{Error, ErrorCode};
 
 use super::{require_discover, services_of};
-use crate::registry_admission::ALL_NAMESPACES;
+use crate::registry_admission::{ALL_NAMESPACES, or_default};
 use crate::{Caller, Service};
 
 const DEFAULT_PAGE: usize = 1_000;
@@ -74,8 +74,7 @@ impl Service {
         away(move || {
             let namespace = match &*request.namespace {
                 ALL_NAMESPACES => None,
-                "" => Some(DEFAULT_NAMESPACE),
-                namespace => Some(namespace),
+                namespace => Some(or_default(namespace)),
             };
             let limit = Some(request.limit as usize).filter(|limit| *limit > 0);
             let mut bytes = 0;

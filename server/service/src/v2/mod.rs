@@ -170,8 +170,8 @@ impl V2Service {
             |rights: &Rights<'_>| [false, true].map(|dir| may_change(rights, path.as_str(), dir));
         let either = |rights: &Rights<'_>| kinds(rights).contains(&true);
         let (member, identity) = self.service.admit_keys(caller, either).await?;
-        let allowed = self.service.auth().with_rights(&identity, kinds);
-        [write.no_file, write.no_directory] = allowed.map_err(denied)?.map(|may| !may);
+        let allowed = self.service.rights_of(&identity, kinds)?;
+        [write.no_file, write.no_directory] = allowed.map(|may| !may);
         write.now_ms = now_ms();
         write.expires_at_ms = ttl_seconds.map_or(0, |ttl| {
             write.now_ms.saturating_add(ttl.saturating_mul(1000))
