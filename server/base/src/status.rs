@@ -98,44 +98,36 @@ impl From<Status> for ServiceError {
     }
 }
 
+/// The codes that have a counterpart in gRPC.
+const CODES: [(ErrorCode, Code); 13] = [
+    (ErrorCode::InvalidArgument, Code::InvalidArgument),
+    (ErrorCode::Unavailable, Code::Unavailable),
+    (ErrorCode::Timeout, Code::DeadlineExceeded),
+    (ErrorCode::Conflict, Code::AlreadyExists),
+    (ErrorCode::NotFound, Code::NotFound),
+    (ErrorCode::Unauthenticated, Code::Unauthenticated),
+    (ErrorCode::PermissionDenied, Code::PermissionDenied),
+    (ErrorCode::FailedPrecondition, Code::FailedPrecondition),
+    (ErrorCode::Cancelled, Code::Cancelled),
+    (ErrorCode::ResourceExhausted, Code::ResourceExhausted),
+    (ErrorCode::OutOfRange, Code::OutOfRange),
+    (ErrorCode::Unimplemented, Code::Unimplemented),
+    (ErrorCode::Corrupt, Code::DataLoss),
+];
+
 pub(crate) fn grpc_code(code: ErrorCode) -> Code {
-    match code {
-        ErrorCode::InvalidArgument => Code::InvalidArgument,
-        ErrorCode::Unavailable | ErrorCode::NoEndpoints | ErrorCode::Closed => Code::Unavailable,
-        ErrorCode::Timeout => Code::DeadlineExceeded,
-        ErrorCode::Conflict => Code::AlreadyExists,
-        ErrorCode::NotFound => Code::NotFound,
-        ErrorCode::Unauthenticated => Code::Unauthenticated,
-        ErrorCode::PermissionDenied => Code::PermissionDenied,
-        ErrorCode::LockLost | ErrorCode::SessionExpired | ErrorCode::FailedPrecondition => {
-            Code::FailedPrecondition
-        }
-        ErrorCode::Cancelled => Code::Cancelled,
-        ErrorCode::ResourceExhausted => Code::ResourceExhausted,
-        ErrorCode::OutOfRange => Code::OutOfRange,
-        ErrorCode::Unimplemented => Code::Unimplemented,
-        ErrorCode::Corrupt => Code::DataLoss,
-        _ => Code::Internal,
-    }
+    let code = match code {
+        ErrorCode::NoEndpoints | ErrorCode::Closed => ErrorCode::Unavailable,
+        ErrorCode::LockLost | ErrorCode::SessionExpired => ErrorCode::FailedPrecondition,
+        code => code,
+    };
+    let found = CODES.into_iter().find(|(ours, _)| *ours == code);
+    found.map_or(Code::Internal, |(_, theirs)| theirs)
 }
 
 pub(crate) fn error_code(code: Code) -> ErrorCode {
-    match code {
-        Code::InvalidArgument => ErrorCode::InvalidArgument,
-        Code::Unavailable => ErrorCode::Unavailable,
-        Code::DeadlineExceeded => ErrorCode::Timeout,
-        Code::AlreadyExists => ErrorCode::Conflict,
-        Code::NotFound => ErrorCode::NotFound,
-        Code::Unauthenticated => ErrorCode::Unauthenticated,
-        Code::PermissionDenied => ErrorCode::PermissionDenied,
-        Code::FailedPrecondition => ErrorCode::FailedPrecondition,
-        Code::Cancelled => ErrorCode::Cancelled,
-        Code::ResourceExhausted => ErrorCode::ResourceExhausted,
-        Code::OutOfRange => ErrorCode::OutOfRange,
-        Code::Unimplemented => ErrorCode::Unimplemented,
-        Code::DataLoss => ErrorCode::Corrupt,
-        _ => ErrorCode::Internal,
-    }
+    let found = CODES.into_iter().find(|(_, theirs)| *theirs == code);
+    found.map_or(ErrorCode::Internal, |(ours, _)| ours)
 }
 
 #[cfg(test)]
