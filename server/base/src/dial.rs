@@ -44,6 +44,17 @@ pub enum Policy {
     Always,
 }
 
+impl Outgoing {
+    /// TLS for every address, whatever its scheme.
+    pub fn always(connector: Connector) -> Self {
+        Self {
+            connector,
+            policy: Policy::Always,
+            ..Self::default()
+        }
+    }
+}
+
 /// Connects to `host:port` or a URL, over TLS if there is a connector or the URL begins with `https://`. `configure`
 /// sets the timeouts and flow control that suit the connection's use.
 ///
@@ -58,11 +69,7 @@ pub async fn dial(
     if address::is_unix(address) {
         return Err("invalid address".to_owned());
     }
-    let outgoing = tls.map(|connector| Outgoing {
-        connector: connector.clone(),
-        policy: Policy::Always,
-        ..Outgoing::default()
-    });
+    let outgoing = tls.cloned().map(Outgoing::always);
     let dialled = dial_with(address, outgoing.as_ref(), configure).await;
     dialled.map_err(|status| status.message().to_owned())
 }

@@ -12,7 +12,7 @@ use quorate_server_base::address;
 use quorate_server_base::authority::certificate::{self, Fields};
 use quorate_server_base::authority::records::Revocations;
 use quorate_server_base::authority::{Authority, Holder, JoinToken, MEMBER_URI_PREFIX, now};
-use quorate_server_base::dial::{Outgoing, Policy};
+use quorate_server_base::dial::Outgoing;
 use quorate_server_base::failure::{Failure, failed, usage};
 use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
@@ -173,7 +173,8 @@ impl Enrollment {
                 }
                 if now() > current.expires {
                     // Members then reject the edge node instead of its handshake, and it stops serving.
-                    self.tls.send_replace(outgoing(current.anonymous.clone()));
+                    self.tls
+                        .send_replace(Outgoing::always(current.anonymous.clone()));
                 }
                 match self.enroll(upstream, process).await {
                     Ok(()) => {
@@ -236,7 +237,7 @@ impl Enrollment {
             .with_identity_pem(pem, pem)
             .map_err(unusable)?;
         let expires = Fields::of(&response.certificate).map_err(unusable)?.expires;
-        self.tls.send_replace(outgoing(connector));
+        self.tls.send_replace(Outgoing::always(connector));
         self.current = Some(Current {
             anonymous,
             authority_revision: response.authority_revision,
@@ -352,14 +353,6 @@ impl Retry {
         }
         sleep(self.pause).await;
         self.pause = MAX_RETRY.min(2 * self.pause);
-    }
-}
-
-fn outgoing(connector: Connector) -> Outgoing {
-    Outgoing {
-        connector,
-        policy: Policy::Always,
-        ..Outgoing::default()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Arg, Args};
-use quorate_server_base::dial::{Outgoing, Policy};
+use quorate_server_base::dial::Outgoing;
 use quorate_server_base::failure::{Failure, usage};
 use quorate_server_config::{Config, FrontEndSettings};
 use quorate_server_edge::node::Login;
@@ -162,11 +162,8 @@ impl EdgeArguments {
         if options == ClientOptions::default() {
             return Ok(Outgoing::default());
         }
-        Ok(Outgoing {
-            connector: Connector::new(&options).map_err(|error| usage(error.message()))?,
-            policy: Policy::Always,
-            ..Outgoing::default()
-        })
+        let connector = Connector::new(&options).map_err(|error| usage(error.message()))?;
+        Ok(Outgoing::always(connector))
     }
 }
 

@@ -15,7 +15,7 @@ use quorate_proto::v1::links_client::LinksClient;
 use quorate_registry::SourceId;
 use quorate_server_base::address;
 use quorate_server_base::authority::pinned::{self, Successors};
-use quorate_server_base::dial::{Outgoing, Policy, dial_with, is_tls_failure, readable};
+use quorate_server_base::dial::{Outgoing, dial_with, is_tls_failure, readable};
 use quorate_server_base::links::token;
 use quorate_server_base::printable::printable;
 use quorate_types::{Error, ErrorCode};
@@ -186,11 +186,7 @@ async fn open(
         };
         connector = pinned.ok_or_else(foreign)?;
     }
-    let tls = token::uses_tls(&token).then(|| Outgoing {
-        connector,
-        policy: Policy::Always,
-        ..Outgoing::default()
-    });
+    let tls = token::uses_tls(&token).then(|| Outgoing::always(connector));
     let configure = |endpoint: Endpoint| endpoint.initial_stream_window_size(STREAM_WINDOW);
     let channel = dial_with(address, tls.as_ref(), configure).await?;
     let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
