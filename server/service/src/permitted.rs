@@ -488,11 +488,8 @@ impl Trusted {
     /// The caller that stands for all clients of a protocol without credentials: a user that the operator has named.
     pub fn caller_named(&self, user: Option<&str>) -> Caller {
         // Generation 0 matches every password of the user, as a certificate's does.
-        let identity = user.map_or(Identity::Anonymous, |user| Identity::Token {
-            user: user.into(),
-            generation: 0,
-            revision: None,
-            login: 0,
+        let identity = user.map_or(Identity::Anonymous, |user| {
+            Identity::token(user.into(), 0, 0)
         });
         let caller = Caller::default().pinned(identity);
         caller.exempt();

@@ -81,12 +81,7 @@ impl AttachedEdge {
             Kind::Password(ClientPassword { user, password }) => {
                 let (state, left) = self.auth.verify_password(source, &user, password).await?;
                 let generation = state.user(&user).map_or(0, |user| user.generation());
-                let identity = Identity::Token {
-                    user: user.into(),
-                    generation,
-                    revision: None,
-                    login: 0,
-                };
+                let identity = Identity::token(user.into(), generation, 0);
                 match left {
                     Some(left) => (identity, left.as_millis() as u64, 0),
                     None => (identity, PASSWORD_IDLE_MS, PASSWORD_IDLE_MS),
@@ -165,23 +160,12 @@ impl AttachedEdge {
         let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
         let (key, signed, generation) = self.ticket_input(&name, claims)?;
         hmac::verify(&key, &signed, &BASE64.decode(mac).ok()?).ok()?;
-        let user = name.into();
         Some(match end.parse().ok()? {
-            0 => Identity::Token {
-                user,
-                generation,
-                revision: None,
-                login: 0,
-            },
-            expires_at_ms => {
-                // As for the person's token, this member must have single sign-on.
-                self.auth.0.tokens.session_ends.as_ref()?.add(expires_at_ms);
-                Identity::Session {
-                    user,
-                    generation,
-                    expires_at_ms,
-                    login: 0,
-                }
+            0 => Identity::token(name.into(), generation, 0),
+            // As for the person's token, this member must have single sign-on.
+            end => {
+                let ends = self.auth.0.tokens.session_ends.as_ref()?;
+                ends.begin(name.into(), generation, end, 0)
             }
         })
     }

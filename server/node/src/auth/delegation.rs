@@ -4,10 +4,9 @@
 //! member's side.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use quorate_auth::AuthError;
@@ -20,11 +19,9 @@ use quorate_server_config::AuthOptions;
 use quorate_store::AuthFeed;
 use quorate_types::ErrorCode;
 use ring::hmac;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::certificate_proofs::Proofs;
-use super::logouts::{Logouts, login_id};
-use super::passwords::Passwords;
+use super::logouts::login_id;
 use super::session_ends::SessionEnds;
 use super::token_cache::Verified;
 use super::tokens::{MAX_TOKEN_BYTES, Tokens, delegated_entry};
@@ -61,27 +58,15 @@ impl Auth {
         let key = new_token_key().map_err(|error| error.to_string())?;
         let mut tokens = Tokens::new(0, Duration::ZERO, None);
         tokens.is_delegated = true;
-        let ends = tokens.session_ends.insert(SessionEnds::default()).clone();
-        Ok(Self(Opaque::new(Inner {
-            _session_timer: Some(AbortOnDropHandle::new(tokio::spawn(
-                ends.signal(feed.clone()),
-            ))),
-            feed,
-            has_copy: AtomicBool::new(false),
-            exposure,
-            logouts: Logouts::default(),
-            revocations: ArcSwapOption::empty(),
-            tokens,
-            passwords: Passwords::new(AuthOptions::default().bcrypt_cost)?,
-            oidc: None,
-            service_accounts: None,
-            delegate: Some(Delegate {
-                verifier,
-                proofs: Proofs::new(),
-                key: hmac::Key::new(hmac::HMAC_SHA256, &key),
-                rejection: Mutex::default(),
-            }),
-        })))
+        tokens.session_ends = Some(SessionEnds::default());
+        let mut inner = Inner::new(feed, tokens, AuthOptions::default().bcrypt_cost, exposure)?;
+        inner.delegate = Some(Delegate {
+            verifier,
+            proofs: Proofs::new(),
+            key: hmac::Key::new(hmac::HMAC_SHA256, &key),
+            rejection: Mutex::default(),
+        });
+        Ok(Self(Opaque::new(inner)))
     }
 
     /// Rejects every request again, and ends all streams: the local copy may grant too much.
@@ -178,21 +163,8 @@ impl Auth {
         let (user, generation, now) = (client.user.into(), client.generation, now_ms());
         let valid_until = now.saturating_add(client.valid_ms);
         let identity = match &self.0.tokens.session_ends {
-            Some(ends) if client.ends_streams => {
-                ends.add(valid_until);
-                Identity::Session {
-                    user,
-                    generation,
-                    expires_at_ms: valid_until,
-                    login,
-                }
-            }
-            _ => Identity::Token {
-                user,
-                generation,
-                revision: None,
-                login,
-            },
+            Some(ends) if client.ends_streams => ends.begin(user, generation, valid_until, login),
+            _ => Identity::token(user, generation, login),
         };
         let verified = Verified {
             identity: identity.clone(),

@@ -36,6 +36,16 @@ pub enum Identity {
 }
 
 impl Identity {
+    /// The user of a token that no change of the users' revision outdates.
+    pub fn token(user: Arc<str>, generation: u64, login: u64) -> Self {
+        Self::Token {
+            user,
+            generation,
+            revision: None,
+            login,
+        }
+    }
+
     /// The sender that an [`actor`](Self::actor) recorded. An empty `user` is anonymous.
     pub fn recorded(user: String, generation: u64, serial: Vec<u8>) -> Self {
         match generation {
@@ -45,12 +55,7 @@ impl Identity {
                 serial,
                 ..UserCertificate::default()
             })),
-            _ => Self::Token {
-                user: user.into(),
-                generation,
-                revision: None,
-                login: 0,
-            },
+            _ => Self::token(user.into(), generation, 0),
         }
     }
 

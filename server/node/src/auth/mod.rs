@@ -88,6 +88,27 @@ struct Inner {
     delegate: Option<delegation::Delegate>,
 }
 
+impl Inner {
+    /// Without issuers or a delegate.
+    fn new(feed: AuthFeed, tokens: Tokens, cost: u32, exposure: Exposure) -> Result<Self, String> {
+        let timer =
+            |ends: SessionEnds| AbortOnDropHandle::new(tokio::spawn(ends.signal(feed.clone())));
+        Ok(Self {
+            _session_timer: tokens.session_ends.clone().map(timer),
+            feed,
+            has_copy: AtomicBool::new(false),
+            exposure,
+            logouts: Logouts::default(),
+            revocations: ArcSwapOption::empty(),
+            tokens,
+            passwords: Passwords::new(cost)?,
+            oidc: None,
+            service_accounts: None,
+            delegate: None,
+        })
+    }
+}
+
 impl Auth {
     /// Rejects every request until [`set_has_copy`](Self::set_has_copy).
     ///
@@ -102,40 +123,19 @@ impl Auth {
     ) -> Result<Self, String> {
         let jwt = options.jwt.as_ref().map(Jwt::load).transpose()?;
         let mut tokens = Tokens::new(cluster_id, options.token_ttl, jwt);
-        let timer = options.sso.oidc.is_some().then(|| {
-            let ends = tokens.session_ends.insert(SessionEnds::default()).clone();
-            AbortOnDropHandle::new(tokio::spawn(ends.signal(feed.clone())))
-        });
-        Ok(Self(Opaque::new(Inner {
-            _session_timer: timer,
-            delegate: None,
-            feed,
-            has_copy: AtomicBool::new(false),
-            exposure,
-            logouts: Logouts::default(),
-            revocations: ArcSwapOption::empty(),
-            tokens,
-            passwords: Passwords::new(options.bcrypt_cost)?,
-            oidc: options.sso.oidc.as_ref().map(Oidc::new),
-            service_accounts: options
-                .sso
-                .service_accounts
-                .as_ref()
-                .map(|issuer| Issuer::new(issuer, Some(KeyFile::new(data_dir, issuer)))),
-        })))
+        tokens.session_ends = options.sso.oidc.is_some().then(SessionEnds::default);
+        let mut inner = Inner::new(feed, tokens, options.bcrypt_cost, exposure)?;
+        inner.oidc = options.sso.oidc.as_ref().map(Oidc::new);
+        let issuer = |options| Issuer::new(options, Some(KeyFile::new(data_dir, options)));
+        inner.service_accounts = options.sso.service_accounts.as_ref().map(issuer);
+        Ok(Self(Opaque::new(inner)))
     }
 
     /// For a cluster that has no users.
     #[doc(hidden)]
     pub fn disabled() -> Self {
-        let auth = Self::new(
-            AuthFeed::default(),
-            0,
-            &AuthOptions::default(),
-            Path::new(""),
-            Exposure::default(),
-        )
-        .unwrap();
+        let (feed, options) = (AuthFeed::default(), AuthOptions::default());
+        let auth = Self::new(feed, 0, &options, Path::new(""), Exposure::default()).unwrap();
         auth.set_has_copy();
         auth
     }
@@ -304,7 +304,7 @@ impl Auth {
         match self.verify_password(source, &name, password).await? {
             (state, Some(left)) => {
                 let ttl = left.min(tokens.ttl());
-                Ok((tokens.issue_external(&state, &name, ttl)?, ttl))
+                Ok((tokens.issue_simple(&state, &name, ttl)?, ttl))
             }
             (state, None) => {
                 // Two logins in one second get the same JWT, which a logout between them has ended.
@@ -361,7 +361,7 @@ impl Auth {
         name: &str,
         ttl: Duration,
     ) -> Result<String, ServiceError> {
-        self.0.tokens.issue_external(state, name, ttl)
+        self.0.tokens.issue_simple(state, name, ttl)
     }
 
     /// Checks a password against the local copy, for a protocol that sends it with every request.
@@ -376,14 +376,8 @@ impl Auth {
         }
         let (state, _) = self.verify_password(source, &name, password).await?;
         let user = state.user(&name);
-        Ok(Identity::Token {
-            generation: user
-                .ok_or_else(|| denied(AuthError::AuthFailed))?
-                .generation(),
-            user: name.into(),
-            revision: None,
-            login: 0,
-        })
+        let user = user.ok_or_else(|| denied(AuthError::AuthFailed))?;
+        Ok(Identity::token(name.into(), user.generation(), 0))
     }
 
     /// Returns a state in which the password is the user's. If it is a service account's token, also the time until that

@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use quorate_server_base::clock::now_ms;
 use quorate_store::AuthFeed;
 
+use super::Identity;
+
 /// Expiry is by the wall clock, which can step, so it is polled.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -19,8 +21,21 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct SessionEnds(Arc<Mutex<BTreeSet<u64>>>);
 
 impl SessionEnds {
-    pub(super) fn add(&self, expires_at_ms: u64) {
+    /// The identity of a session, whose end is signalled from now on.
+    pub(super) fn begin(
+        &self,
+        user: Arc<str>,
+        generation: u64,
+        expires_at_ms: u64,
+        login: u64,
+    ) -> Identity {
         self.0.lock().insert(expires_at_ms.div_ceil(1_000));
+        Identity::Session {
+            user,
+            generation,
+            expires_at_ms,
+            login,
+        }
     }
 
     /// Runs until it is dropped.

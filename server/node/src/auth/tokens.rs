@@ -28,6 +28,7 @@ use super::{Identity, Jwt};
 /// A longer token is invalid.
 pub(super) const MAX_TOKEN_BYTES: usize = 8 << 10;
 
+#[derive(Default)]
 pub(super) struct Tokens {
     cluster_id: u64,
     simple_ttl: Duration,
@@ -47,10 +48,7 @@ impl Tokens {
             cluster_id,
             simple_ttl,
             jwt,
-            cache: TokenCache::default(),
-            tickets: CertificateTickets::default(),
-            is_delegated: false,
-            session_ends: None,
+            ..Self::default()
         }
     }
 
@@ -65,33 +63,23 @@ impl Tokens {
         name: &str,
         ttl: Duration,
     ) -> Result<String, ServiceError> {
-        let expiry = now_ms().saturating_add(millis(ttl));
-        if let Some(jwt) = &self.jwt {
-            return jwt.sign(name, state.revision(), expiry / 1_000);
+        match &self.jwt {
+            Some(jwt) => jwt.sign(name, state.revision(), expiry(ttl) / 1_000),
+            None => self.issue_simple(state, name, ttl),
         }
-        self.issue_simple(state, name, expiry)
     }
 
-    /// A token for a user whose external credential was checked.
-    pub(super) fn issue_external(
+    /// A simple token. A user whose external credential was checked gets no other kind.
+    pub(super) fn issue_simple(
         &self,
         state: &AuthState,
         name: &str,
         ttl: Duration,
     ) -> Result<String, ServiceError> {
-        self.issue_simple(state, name, now_ms().saturating_add(millis(ttl)))
-    }
-
-    fn issue_simple(
-        &self,
-        state: &AuthState,
-        name: &str,
-        expiry: u64,
-    ) -> Result<String, ServiceError> {
         let (Some(key), Some(user)) = (state.token_key(), state.user(name)) else {
             return Err(denied(AuthError::AuthFailed));
         };
-        let claims = format!("{}.{expiry}", BASE64.encode(name));
+        let claims = format!("{}.{}", BASE64.encode(name), expiry(ttl));
         let key = hmac::Key::new(hmac::HMAC_SHA256, key);
         let mac = hmac::sign(&key, &self.signed(&claims, user));
         Ok(format!("{claims}.{}", BASE64.encode(mac)))
@@ -167,20 +155,10 @@ impl Tokens {
         let (generation, user, login) =
             (user.generation(), name.into(), login_id(token.as_bytes()));
         let identity = if matches!(external, Some(External::Person { .. })) {
-            self.session_ends.as_ref()?.add(expires_at_ms);
-            Identity::Session {
-                user,
-                generation,
-                expires_at_ms,
-                login,
-            }
+            let ends = self.session_ends.as_ref()?;
+            ends.begin(user, generation, expires_at_ms, login)
         } else {
-            Identity::Token {
-                user,
-                generation,
-                revision: None,
-                login,
-            }
+            Identity::token(user, generation, login)
         };
         let idle_ms = millis(self.simple_ttl);
         let (valid_until, idle_ms) = match external {
@@ -245,6 +223,10 @@ pub fn random_text() -> Result<String, ServiceError> {
 /// A digest, in characters that are safe in a URL.
 pub(super) fn sha256(data: impl AsRef<[u8]>) -> String {
     BASE64.encode(digest(&SHA256, data.as_ref()))
+}
+
+fn expiry(ttl: Duration) -> u64 {
+    now_ms().saturating_add(millis(ttl))
 }
 
 fn millis(duration: Duration) -> u64 {
