@@ -137,18 +137,12 @@ impl Service {
         request: v1::MirrorHandoverRequest,
     ) -> Result<v1::MirrorWriteResponse, ServiceError> {
         let (member, identity) = self.admit_root(caller).await?;
-        let mut turn = member.catalog_turn(None).await;
-        loop {
-            let catalog = member.catalog();
+        let change = |catalog: &Catalog| {
             catalog.check_mirror(request.mirror).map_err(refused)?;
-            let is_stored = match handover::store(&catalog, request.handover.clone()) {
-                Some(amendment) => turn.amend(identity.actor(), Vec::new(), amendment).await?,
-                None => true,
-            };
-            if is_stored {
-                return Ok(v1::MirrorWriteResponse {});
-            }
-        }
+            Ok(handover::store(catalog, request.handover.clone()))
+        };
+        member.amend_in_turn(identity.actor(), change).await?;
+        Ok(v1::MirrorWriteResponse {})
     }
 
     pub async fn standby_forget(

@@ -64,6 +64,24 @@ impl Member {
         Box::pin(turn.await_tickets()).await;
         turn
     }
+
+    /// Takes a turn without a holder, and commits what `change` makes of the catalog, again after each conflict.
+    /// Returns false once `change` has nothing to commit.
+    pub async fn amend_in_turn(
+        &self,
+        by: Actor<'_>,
+        change: impl Fn(&Catalog) -> Result<Option<Amendment>, ServiceError>,
+    ) -> Result<bool, ServiceError> {
+        let mut turn = self.catalog_turn(None).await;
+        loop {
+            let Some(amendment) = change(&self.catalog())? else {
+                return Ok(false);
+            };
+            if turn.amend(by, Vec::new(), amendment).await? {
+                return Ok(true);
+            }
+        }
+    }
 }
 
 impl CatalogTurn<'_> {

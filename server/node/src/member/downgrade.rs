@@ -3,9 +3,11 @@
 
 use quorate_auth::Actor;
 use quorate_proto::etcdserverpb::DowngradeInfo;
-use quorate_proto::log::{Amendment, Document};
+use quorate_proto::log::Document;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_base::version::ETCD_VERSION;
+use quorate_server_catalog::catalog;
+use quorate_store::Catalog;
 
 use super::Member;
 
@@ -38,12 +40,8 @@ impl Member {
 
     /// Starts or cancels the downgrade.
     pub async fn set_downgrade(&self, by: Actor<'_>, enabled: bool) -> Result<(), ServiceError> {
-        let mut turn = self.catalog_turn(None).await;
-        loop {
-            let mut amendment = Amendment {
-                version: self.catalog().version(),
-                ..Amendment::default()
-            };
+        let change = |catalog: &Catalog| {
+            let mut amendment = catalog::unchanged(catalog);
             let name = DOWNGRADE.to_owned();
             if enabled {
                 let content = TARGET.into();
@@ -51,9 +49,8 @@ impl Member {
             } else {
                 amendment.delete.push(name);
             }
-            if turn.amend(by, Vec::new(), amendment).await? {
-                return Ok(());
-            }
-        }
+            Ok(Some(amendment))
+        };
+        self.amend_in_turn(by, change).await.map(drop)
     }
 }

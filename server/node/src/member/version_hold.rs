@@ -83,17 +83,13 @@ impl Member {
         put: Option<Document>,
         delete: impl Fn(&Catalog) -> Vec<String>,
     ) -> Result<(), ServiceError> {
-        let mut turn = self.catalog_turn(None).await;
-        loop {
-            let catalog = self.catalog();
-            let amendment = Amendment {
+        let change = |catalog: &Catalog| {
+            Ok(Some(Amendment {
                 version: catalog.version(),
                 put: put.iter().cloned().collect(),
-                delete: delete(&catalog),
-            };
-            if turn.amend(by, Vec::new(), amendment).await? {
-                return Ok(());
-            }
-        }
+                delete: delete(catalog),
+            }))
+        };
+        self.amend_in_turn(by, change).await.map(drop)
     }
 }

@@ -133,19 +133,11 @@ impl Member {
 
     /// Records a higher cluster version, unless the catalog has it or a hold.
     pub(crate) async fn raise_cluster_version(&self, version: u32) -> Result<(), ServiceError> {
-        let mut turn = self.catalog_turn(None).await;
-        loop {
-            let catalog = self.catalog();
-            if recorded(&catalog) >= version || version_hold::is_held(&catalog) {
-                return Ok(());
-            }
-            if turn
-                .amend(Actor::Server, Vec::new(), record(&catalog, version))
-                .await?
-            {
-                return Ok(());
-            }
-        }
+        let change = |catalog: &Catalog| {
+            let is_due = recorded(catalog) < version && !version_hold::is_held(catalog);
+            Ok(is_due.then(|| record(catalog, version)))
+        };
+        self.amend_in_turn(Actor::Server, change).await.map(drop)
     }
 }
 

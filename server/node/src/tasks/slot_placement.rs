@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use quorate_auth::Actor;
-use quorate_proto::v1::SlotTable;
 use quorate_registry::{Planner, Registry};
-use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::catalog;
 use quorate_server_catalog::links;
 use quorate_store::Catalog;
@@ -70,7 +68,12 @@ pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
         let Some(next) = planner.next(catalog::slot_table(&catalog).as_ref(), &members) else {
             continue;
         };
-        match commit(&member, &catalog, &next).await {
+        // The plan holds only for the table that it was made from.
+        let change = |now: &Catalog| {
+            let is_current = catalog::slot_table(now) == catalog::slot_table(&catalog);
+            Ok(is_current.then(|| catalog::set_slot_table(now, &next)))
+        };
+        match member.amend_in_turn(Actor::Server, change).await {
             Ok(true) if members.len() > 1 => tracing::info!(
                 epoch = next.epoch,
                 slots_to_move = next.unsettled,
@@ -80,25 +83,6 @@ pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
             Err(status) => {
                 tracing::debug!(%status, "cannot commit the next slot table; will retry")
             }
-        }
-    }
-}
-
-/// `false` if the table is no longer the one in `planned_from`.
-async fn commit(
-    member: &Member,
-    planned_from: &Catalog,
-    next: &SlotTable,
-) -> Result<bool, ServiceError> {
-    let mut turn = member.catalog_turn(None).await;
-    loop {
-        let catalog = member.catalog();
-        if catalog::slot_table(&catalog) != catalog::slot_table(planned_from) {
-            return Ok(false);
-        }
-        let amendment = catalog::set_slot_table(&catalog, next);
-        if turn.amend(Actor::Server, Vec::new(), amendment).await? {
-            return Ok(true);
         }
     }
 }

@@ -16,6 +16,7 @@ use quorate_proto::v1;
 use quorate_registry::{Import, Registry, SourceId};
 use quorate_server_base::links::state::LinkState;
 use quorate_server_catalog::links;
+use quorate_store::Catalog;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -110,21 +111,13 @@ async fn store_home(
     import: v1::LinkImport,
     learned: watch::Receiver<v1::LinkHome>,
 ) {
-    let change = || links::set_home(&member.catalog(), &import, &learned.borrow());
+    let change = |catalog: &Catalog| links::set_home(catalog, &import, &learned.borrow());
     loop {
         sleep(STORE_INTERVAL).await;
-        if !member.node().is_leader() || change().is_none() {
-            continue;
-        }
-        let mut turn = member.catalog_turn(None).await;
-        while let Some(amendment) = change() {
+        if member.node().is_leader() && change(&member.catalog()).is_some() {
             // The next round repeats a write that has failed.
-            if !matches!(
-                turn.amend(Actor::Server, Vec::new(), amendment).await,
-                Ok(false)
-            ) {
-                break;
-            }
+            let stored = member.amend_in_turn(Actor::Server, |catalog| Ok(change(catalog)));
+            drop(stored.await);
         }
     }
 }
