@@ -1,12 +1,13 @@
 //! Hashes slices of this member's history for the corruption check.
 
-use quorate_proto::v1::{HashAnswer, HashRequest, Refusal, RefusalReason};
+use quorate_proto::v1::{HashAnswer, HashRequest, RefusalReason};
 use quorate_raft::PeerAnswer;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{self, ServiceError};
 use quorate_store::HashKv;
 
 use super::Member;
+use crate::peers::refusal;
 
 const SLICE_BYTES: usize = 64 << 20;
 
@@ -48,10 +49,7 @@ impl Member {
                 hash: hashed.hash,
                 compacted_revision: hashed.compacted_revision,
             }),
-            Err(status) => PeerAnswer::Refused(Refusal {
-                reason: RefusalReason::Invalid.into(),
-                message: status.message().to_owned(),
-            }),
+            Err(status) => refusal(RefusalReason::Invalid, status.message()),
         }
     }
 }

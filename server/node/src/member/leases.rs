@@ -18,6 +18,7 @@ use quorate_store::{EtcdError, LeaseInfo};
 use tokio::time::Instant;
 
 use crate::member::Member;
+use crate::peers::refusal;
 
 /// Pause before the leader is looked for again, if nothing is heard of one before.
 const TRY_AGAIN: Duration = Duration::from_millis(20);
@@ -124,7 +125,7 @@ impl Member {
                 self.store().leases().set_holders(&request.holders);
                 PeerAnswer::LeaseRenew(LeaseRenewAnswer { ttl_seconds })
             }
-            Err(error) => PeerAnswer::Refused(error.into_refusal()),
+            Err(error) => error.into_refusal(),
         }
     }
 
@@ -132,7 +133,7 @@ impl Member {
     pub(crate) async fn answer_lease_time_left(&self, id: i64) -> PeerAnswer {
         match self.time_left_here(id).await {
             Ok(answer) => PeerAnswer::LeaseTimeLeft(answer),
-            Err(error) => PeerAnswer::Refused(error.into_refusal()),
+            Err(error) => error.into_refusal(),
         }
     }
 
@@ -226,17 +227,10 @@ impl Member {
 }
 
 impl NotNow {
-    fn into_refusal(self) -> Refusal {
-        let (reason, message) = match self {
-            Self::Again => (
-                RefusalReason::NotLeader,
-                "this member is not the leader".to_owned(),
-            ),
-            Self::Never(status) => (RefusalReason::Invalid, status.message().to_owned()),
-        };
-        Refusal {
-            reason: reason.into(),
-            message,
+    fn into_refusal(self) -> PeerAnswer {
+        match self {
+            Self::Again => refusal(RefusalReason::NotLeader, "this member is not the leader"),
+            Self::Never(status) => refusal(RefusalReason::Invalid, status.message()),
         }
     }
 }

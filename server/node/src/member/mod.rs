@@ -355,17 +355,37 @@ impl Member {
         changed.map_err(propose_error::unanswered)
     }
 
+    /// Compacts the history as the server, without waiting for the store to free it.
+    pub(crate) async fn compact_to(&self, revision: i64) -> Result<(), ServiceError> {
+        let request = CompactionRequest {
+            revision,
+            physical: false,
+        };
+        self.compact(Actor::Server, request).await.map(drop)
+    }
+
+    /// Raises or clears a member's alarm as the server.
+    pub(crate) async fn set_alarm(
+        &self,
+        action: AlarmAction,
+        member_id: u64,
+        alarm: impl Into<i32>,
+    ) -> Result<(), ServiceError> {
+        let request = AlarmRequest {
+            action: action.into(),
+            member_id,
+            alarm: alarm.into(),
+        };
+        self.alarm(Actor::Server, request).await.map(drop)
+    }
+
     /// Turns off the alarms of a member that is none any more. It can't do so itself, and for want of its space
     /// nobody could write again.
     pub async fn withdraw_alarms(&self, member_id: u64) {
         let alarms = self.0.store.alarms();
         for known in alarms.iter().filter(|known| known.member_id == member_id) {
-            let request = AlarmRequest {
-                action: AlarmAction::Deactivate.into(),
-                member_id,
-                alarm: known.alarm,
-            };
-            if let Err(status) = self.alarm(Actor::Server, request).await {
+            let cleared = self.set_alarm(AlarmAction::Deactivate, member_id, known.alarm);
+            if let Err(status) = cleared.await {
                 tracing::warn!(%status, "cannot clear an alarm of a removed member; run 'etcdctl alarm disarm'");
             }
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::{OptionFuture, join_all};
-use quorate_proto::v1::{self, Refusal, RefusalReason, edge_request, edge_response};
+use quorate_proto::v1::{self, RefusalReason, edge_request, edge_response};
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_registry::{MAX_LAGGARDS, Registry};
 use quorate_server_base::blocking::away;
@@ -11,6 +11,7 @@ use quorate_server_base::service_error::ServiceError;
 use quorate_server_catalog::policies;
 
 use super::{Member, former_edges};
+use crate::peers::refusal;
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Leaves a member the time to respond without the edge node.
@@ -62,10 +63,7 @@ pub(crate) async fn answer(
             census.disconnected_edges = contacts;
             PeerAnswer::PolicyCensus(census)
         }
-        Err(status) => PeerAnswer::Refused(Refusal {
-            reason: RefusalReason::Invalid.into(),
-            message: status.message().to_owned(),
-        }),
+        Err(status) => refusal(RefusalReason::Invalid, status.message()),
     }
 }
 

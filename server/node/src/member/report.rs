@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use quorate_proto::etcdserverpb::{AlarmMember, StatusResponse};
 use quorate_proto::v1::{
-    ConfigSecretsKey, Done, MemberReport, MemberStatus, Refusal, RefusalReason, ResourceReport,
+    ConfigSecretsKey, Done, MemberReport, MemberStatus, RefusalReason, ResourceReport,
     SecretsReport,
 };
 use quorate_raft::{PeerAnswer, PeerRequest};
@@ -19,6 +19,7 @@ use quorate_server_catalog::configs;
 use super::Member;
 use super::quota::{FileSpace, Space};
 use crate::auth::Auth;
+use crate::peers::refusal;
 use crate::process::{Capacity, Usage};
 
 /// An empty store is reported as one page: etcd's tools divide by the size.
@@ -71,10 +72,7 @@ impl Member {
         let member = self.clone();
         match away(move || Ok(member.report())).await {
             Ok(report) => PeerAnswer::Report(Box::new(report)),
-            Err(status) => PeerAnswer::Refused(Refusal {
-                reason: RefusalReason::Stopped.into(),
-                message: status.message().to_owned(),
-            }),
+            Err(status) => refusal(RefusalReason::Stopped, status.message()),
         }
     }
 

@@ -29,6 +29,8 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
+use quorate_proto::v1::peer_answer::Body as PeerAnswer;
+use quorate_proto::v1::{Refusal, RefusalReason};
 use quorate_raft::{Member, PeerCall, PeerError, PeerRequest, Peers, SnapshotPieces, WireVote};
 use quorate_server_base::peer_client::is_refused;
 use tokio::runtime::Handle;
@@ -138,4 +140,10 @@ impl Peers for PeerLinks {
 
 fn stranger(id: u64) -> PeerError {
     PeerError::not_sent(format!("{id:x} is not a member of this cluster"))
+}
+
+/// The response to a peer's request that this member does not serve.
+pub(crate) fn refusal(reason: RefusalReason, message: &str) -> PeerAnswer {
+    let (reason, message) = (reason.into(), message.to_owned());
+    PeerAnswer::Refused(Refusal { reason, message })
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quorate_proto::v1::peer_server::{Peer, PeerServer};
 use quorate_proto::v1::{
     Done, Envelope, GroupSizeRequest, GroupSizeResponse, History, IdentifyRequest,
-    IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest, PeerRequests, Refusal, RefusalReason,
+    IdentifyResponse, PeerAnswer, PeerAnswers, PeerRequest, PeerRequests, RefusalReason,
     RegistryDetour, RegistryRequest, RemoveLostRequest, SnapshotAnswer, SnapshotMessage,
     peer_answer, peer_request, registry_request,
 };
@@ -28,6 +28,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::refusal;
 use crate::edge::EdgeRelay;
 use crate::member::Member;
 use crate::peers::{
@@ -346,10 +347,10 @@ impl PeerDoor {
                 Some(rejection) => rejection,
                 None => node.answer(from, body).await,
             },
-            None => peer_answer::Body::Refused(Refusal {
-                reason: RefusalReason::Invalid.into(),
-                message: "this version does not support the request".to_owned(),
-            }),
+            None => refusal(
+                RefusalReason::Invalid,
+                "this version does not support the request",
+            ),
         };
         PeerAnswer {
             number: request.number,
@@ -379,10 +380,10 @@ impl PeerDoor {
             .call(detour.to, peer_request::Body::Detour(detour));
         match tokio::time::timeout(PASSED_ON_WITHIN, call).await {
             Ok(Ok(answer @ peer_answer::Body::Registry(_))) => answer,
-            _ => peer_answer::Body::Refused(Refusal {
-                reason: RefusalReason::Timeout.into(),
-                message: "the target does not respond to the relaying member either".to_owned(),
-            }),
+            _ => refusal(
+                RefusalReason::Timeout,
+                "the target does not respond to the relaying member either",
+            ),
         }
     }
 

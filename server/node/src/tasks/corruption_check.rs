@@ -10,9 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_auth::Actor;
+use quorate_proto::etcdserverpb::AlarmType;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
-use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_proto::v1::HashRequest;
 use quorate_raft::{PeerAnswer, PeerRequest};
 use quorate_server_base::failure::{Exit, Failure};
@@ -152,12 +151,8 @@ async fn compare_once(
 }
 
 async fn doubt(member: &Member, member_id: u64) {
-    let request = AlarmRequest {
-        action: AlarmAction::Activate.into(),
-        member_id,
-        alarm: AlarmType::Corrupt.into(),
-    };
-    if let Err(status) = member.alarm(Actor::Server, request).await {
+    let raised = member.set_alarm(AlarmAction::Activate, member_id, AlarmType::Corrupt);
+    if let Err(status) = raised.await {
         tracing::warn!(%status, "cannot raise the CORRUPT alarm; the next check will retry");
     }
 }

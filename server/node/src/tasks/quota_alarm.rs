@@ -6,9 +6,8 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_auth::Actor;
+use quorate_proto::etcdserverpb::AlarmType;
 use quorate_proto::etcdserverpb::alarm_request::AlarmAction;
-use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use quorate_server_base::quota::QUOTA_ADVICE;
 
 use crate::member::Member;
@@ -66,12 +65,8 @@ async fn clear_abandoned(member: &Member) {
             continue;
         }
         for known in alarms {
-            let request = AlarmRequest {
-                action: AlarmAction::Deactivate.into(),
-                member_id: known.member_id,
-                alarm: known.alarm,
-            };
-            if member.alarm(Actor::Server, request).await.is_ok() {
+            let cleared = member.set_alarm(AlarmAction::Deactivate, known.member_id, known.alarm);
+            if cleared.await.is_ok() {
                 let id = format!("{:x}", known.member_id);
                 tracing::info!(
                     member = id,
@@ -158,12 +153,8 @@ async fn keep_own(member: &Member) {
             Some(_) => AlarmAction::Activate,
             None => AlarmAction::Deactivate,
         };
-        let request = AlarmRequest {
-            action: action.into(),
-            member_id,
-            alarm: AlarmType::Nospace.into(),
-        };
-        match (member.alarm(Actor::Server, request).await, shortage) {
+        let changed = member.set_alarm(action, member_id, AlarmType::Nospace);
+        match (changed.await, shortage) {
             (Ok(_), Some(why)) => {
                 stored_under_alarm = Some(store.stored_bytes());
                 tracing::warn!(%why, "NOSPACE alarm raised: writes that add data are rejected");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use quorate_auth::Actor;
-use quorate_proto::etcdserverpb::{CompactionRequest, RangeRequest};
+use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_server_base::clock::now_ms;
 use quorate_server_base::service_error::ServiceError;
 use quorate_v2::{V2Action, V2Write, layout, read};
@@ -64,11 +64,7 @@ async fn compact(member: &Member) -> Result<(), ServiceError> {
         found.map(|found| found.kvs.first().map_or(0, |kv| kv.version))
     };
     if v2_writes(to).await? - v2_writes(from).await? == to - from {
-        let request = CompactionRequest {
-            revision: to - KEPT_REVISIONS,
-            physical: false,
-        };
-        member.compact(Actor::Server, request).await?;
+        member.compact_to(to - KEPT_REVISIONS).await?;
     }
     Ok(())
 }

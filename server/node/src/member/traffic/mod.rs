@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quorate_proto::v1::session_event::Body as Event;
-use quorate_proto::v1::{EdgeClientReport, FleetEjection, Refusal, RefusalReason};
+use quorate_proto::v1::{EdgeClientReport, FleetEjection, RefusalReason};
 use quorate_raft::{PeerAnswer, PeerRequest, Peers};
 use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
@@ -22,6 +22,7 @@ use tokio::sync::{Notify, Semaphore};
 
 pub use self::sink::Client;
 use crate::edge::ConnectedEdges;
+use crate::peers::refusal;
 
 /// Queues a report for an edge node's upstream, without blocking.
 type SendUpstream = Box<dyn Fn(EdgeClientReport) + Send + Sync>;
@@ -234,12 +235,10 @@ impl Traffic {
             let _permit = permit;
             traffic.answer_now(from, request)
         });
-        answering.await.flatten().unwrap_or_else(|| {
-            PeerAnswer::Refused(Refusal {
-                reason: RefusalReason::Invalid.into(),
-                message: "invalid traffic request".to_owned(),
-            })
-        })
+        answering
+            .await
+            .flatten()
+            .unwrap_or_else(|| refusal(RefusalReason::Invalid, "invalid traffic request"))
     }
 
     fn answer_now(&self, from: u64, request: PeerRequest) -> Option<PeerAnswer> {

@@ -8,8 +8,6 @@ mod slow_snapshots;
 
 use std::time::Instant;
 
-use quorate_auth::Actor;
-use quorate_proto::etcdserverpb::CompactionRequest;
 use quorate_server_config::Retention;
 use quorate_store::EtcdError;
 
@@ -24,11 +22,7 @@ pub async fn compact(member: Member, retention: Retention) {
         let due = schedule.tick(origin.elapsed(), member.store().revision());
         // Whoever leads does it; the others are ready to.
         if let Some(revision) = due.filter(|_| member.node().is_leader()) {
-            let request = CompactionRequest {
-                revision,
-                physical: false,
-            };
-            match member.compact(Actor::Server, request).await {
+            match member.compact_to(revision).await {
                 Ok(_) => {
                     tracing::info!(revision, "compacted the history");
                     schedule.done(origin.elapsed(), revision);

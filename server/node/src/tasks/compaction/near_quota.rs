@@ -4,8 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_auth::Actor;
-use quorate_proto::etcdserverpb::{AlarmType, CompactionRequest};
+use quorate_proto::etcdserverpb::AlarmType;
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, refused};
 use quorate_store::EtcdError;
@@ -104,10 +103,7 @@ async fn compact_oldest(
     let Some(revision) = revision.filter(|revision| is_current && *revision > compacted) else {
         return Ok(None);
     };
-    let request = CompactionRequest {
-        revision,
-        physical: false,
-    };
-    member.compact(Actor::Server, request).await?;
+
+    member.compact_to(revision).await?;
     Ok(Some(revision))
 }

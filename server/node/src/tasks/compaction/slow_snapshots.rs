@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_auth::Actor;
-use quorate_proto::etcdserverpb::CompactionRequest;
-
 use super::limits::OthersLimits;
 use crate::member::Member;
 use crate::member::quota::Space;
@@ -42,11 +39,8 @@ pub(super) async fn end(member: &Member, limits: &OthersLimits, may_compact: imp
         let _suspended = store.suspend_snapshots();
         if may_compact() {
             // Without more room, the next attempt would end in the same way.
-            let request = CompactionRequest {
-                revision: store.compacted_revision().midpoint(store.revision()),
-                physical: false,
-            };
-            if let Err(status) = member.compact(Actor::Server, request).await {
+            let revision = store.compacted_revision().midpoint(store.revision());
+            if let Err(status) = member.compact_to(revision).await {
                 tracing::debug!(%status, "cannot make room for the next snapshot");
             }
         }
