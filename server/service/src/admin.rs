@@ -48,10 +48,10 @@ pub(super) struct Admin {
 }
 
 impl Admin {
-    pub(super) fn new(member: Member, registry: Registry, edges: Arc<dyn EdgeRelay>) -> Self {
+    pub(super) fn new(member: Member, edges: Arc<dyn EdgeRelay>) -> Self {
         Self {
+            registry: member.registry().clone(),
             member,
-            registry,
             edges,
             edge_list: Recent::new(),
             report: Recent::new(),

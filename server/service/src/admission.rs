@@ -42,13 +42,12 @@ impl Service {
     /// Also returns the server's own access, which nothing else can create.
     pub fn new(
         member: Member,
-        registry: Registry,
         auth: Auth,
         links: Arc<PeerLinks>,
         edges: Arc<dyn EdgeRelay>,
     ) -> (Self, Trusted) {
         let trace_url = member.options().trace_url.clone();
-        let admin = Box::new(Admin::new(member, registry, edges));
+        let admin = Box::new(Admin::new(member, edges));
         Self::on(Site::Member(admin, links), auth, &trace_url)
     }
 

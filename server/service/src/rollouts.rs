@@ -80,7 +80,7 @@ impl Service {
             "on hold: the cluster is a standby, or has no leader".clone_into(&mut rollout.reason);
             return Ok(rollout);
         }
-        match Box::pin(admin.member.observe(&admin.registry, &service, &rollout)).await {
+        match Box::pin(admin.member.observe(&service, &rollout)).await {
             // Its `looking_ms` is 0: only the leader's own look decides that a wait is over.
             Ok(observation) => {
                 if let Outcome::Waiting(live) =
@@ -203,12 +203,7 @@ async fn require_canary(admin: &Admin, service: &ServiceKey) -> Result<(), Error
     if let Some(policy) = effective.as_ref().map(quorate_policy::Effective::policy)
         && let Some(rollout) = &policy.rollout
         && let names = (&*rollout.route, &*rollout.subset)
-        && admin
-            .member
-            .rollout_targets(&admin.registry, service, names)
-            .await
-            .canary
-            == Side::Missing
+        && admin.member.rollout_targets(service, names).await.canary == Side::Missing
     {
         let why = format!(
             "no instance of {service} in the subset {} can take calls; start one, and check its labels, status, weight \
@@ -228,10 +223,9 @@ async fn warnings(
     let Some(plan) = rollout.plan.as_ref().filter(|_| rollout.percent.is_some()) else {
         return Vec::new();
     };
-    let targets =
-        admin
-            .member
-            .rollout_targets(&admin.registry, service, (&plan.route, &plan.subset));
+    let targets = admin
+        .member
+        .rollout_targets(service, (&plan.route, &plan.subset));
     targets.await.warnings(rollout)
 }
 

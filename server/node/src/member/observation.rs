@@ -25,14 +25,9 @@ async fn snapshot(registry: &Registry, service: &ServiceKey) -> Option<v1::Servi
 
 impl Member {
     /// Whether the canary and the other targets of a route have instances that can take calls.
-    pub async fn rollout_targets(
-        &self,
-        registry: &Registry,
-        service: &ServiceKey,
-        names: (&str, &str),
-    ) -> Targets {
+    pub async fn rollout_targets(&self, service: &ServiceKey, names: (&str, &str)) -> Targets {
         let ejections = self.traffic().ejections(service.clone()).await;
-        let snapshot = snapshot(registry, service).await.unwrap_or_default();
+        let snapshot = snapshot(self.registry(), service).await.unwrap_or_default();
         let instances = snapshot.instances.into_iter();
         let instances =
             Vec::from_iter(instances.filter_map(|one| convert::instance(Some(one)).ok()));
@@ -50,7 +45,6 @@ impl Member {
     /// `Unavailable` if no replica of the service's traffic responds.
     pub async fn observe(
         &self,
-        registry: &Registry,
         service: &ServiceKey,
         rollout: &Rollout,
     ) -> Result<Observation, Error> {
@@ -65,7 +59,7 @@ impl Member {
         Ok(Observation {
             policy: self.authored_policy(service),
             targets: self
-                .rollout_targets(registry, service, (&plan.route, &plan.subset))
+                .rollout_targets(service, (&plan.route, &plan.subset))
                 .await,
             statistics,
             has_dropped,

@@ -33,18 +33,15 @@ pub async fn count(
 }
 
 /// This member's part, with that of its edge nodes.
-pub(crate) async fn answer(
-    member: &Member,
-    registry: Registry,
-    request: v1::PolicyCensusRequest,
-) -> PeerAnswer {
+pub(crate) async fn answer(member: &Member, request: v1::PolicyCensusRequest) -> PeerAnswer {
     let calls = member.traffic().edges().map(|edges| {
         edges.call_all(
             &|_| edge_request::Body::Census(request.clone()),
             EDGE_TIMEOUT,
         )
     });
-    let (own, replies) = tokio::join!(count(registry, request), OptionFuture::from(calls));
+    let own = count(member.registry().clone(), request);
+    let (own, replies) = tokio::join!(own, OptionFuture::from(calls));
     match own {
         Ok(mut census) => {
             let mut contacts = member.former_edges().list();
@@ -70,13 +67,12 @@ pub(crate) async fn answer(
 /// The sum of all members' parts.
 pub async fn collect(
     member: &Member,
-    registry: &Registry,
     request: &v1::PolicyCensusRequest,
 ) -> v1::PolicyStatusResponse {
     let members = member.node().status().members.into_iter();
     let parts = join_all(members.map(|known| async move {
         let part = if known.id == member.options().member_id {
-            Some(Box::pin(answer(member, registry.clone(), request.clone())).await)
+            Some(Box::pin(answer(member, request.clone())).await)
         } else {
             let call = member
                 .peers()

@@ -7,7 +7,6 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_registry::Registry;
 use quorate_server_base::address;
 use quorate_server_catalog::catalog::has_mirrored_data;
 
@@ -45,9 +44,9 @@ impl Bootstrapped {
     }
 
     /// Whether the member stops for a caller that knew another data directory at its address.
-    pub(super) fn must_stop(self, member: &Member, registry: &Registry) -> bool {
+    pub(super) fn must_stop(self, member: &Member) -> bool {
         let is_new = self.first_start.is_some_and(|at| at.elapsed() < PROBATION);
-        is_alone(member) && (is_new || is_empty(member, registry))
+        is_alone(member) && (is_new || is_empty(member))
     }
 }
 
@@ -55,8 +54,8 @@ fn is_alone(member: &Member) -> bool {
     member.node().status().members.len() == 1
 }
 
-fn is_empty(member: &Member, registry: &Registry) -> bool {
+fn is_empty(member: &Member) -> bool {
     member.store().revision() <= 1
         && !has_mirrored_data(&member.catalog())
-        && registry.metrics().instances == 0
+        && member.registry().metrics().instances == 0
 }

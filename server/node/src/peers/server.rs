@@ -18,7 +18,6 @@ use quorate_proto::v1::{
     RegistryDetour, RegistryRequest, RemoveLostRequest, SnapshotAnswer, SnapshotMessage,
     peer_answer, peer_request, registry_request,
 };
-use quorate_registry::Registry;
 use quorate_server_base::blocking::away;
 use quorate_server_base::group;
 use quorate_server_base::peer_client::LARGEST_MESSAGE;
@@ -30,7 +29,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::refusal;
 use crate::edge::EdgeRelay;
-use crate::member::Member;
+use crate::member::{Member, policy_census};
 use crate::peers::{
     Admission, Bootstrapped, LinkMetrics, Outbox, Party, PeerLinks, Refused, split,
 };
@@ -46,7 +45,6 @@ const STRANGERS: usize = 64;
 #[derive(Clone)]
 struct PeerDoor {
     member: Member,
-    registry: Registry,
     party: Party,
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
@@ -62,7 +60,6 @@ struct PeerDoor {
 pub fn routes(
     others: Routes,
     member: Member,
-    registry: Registry,
     admission: Arc<Admission>,
     links: Arc<PeerLinks>,
     edges: Arc<dyn EdgeRelay>,
@@ -71,7 +68,6 @@ pub fn routes(
     let party = Party::of(member.options());
     let door = PeerDoor {
         member,
-        registry,
         party,
         admission,
         links,
@@ -144,7 +140,7 @@ impl Peer for PeerDoor {
         let theirs = request.into_inner();
         if let (Some(own), Some(envelope)) = (self.bootstrapped, theirs.envelope)
             && self.admission.expects_other_directory(&theirs)
-            && own.must_stop(&self.member, &self.registry)
+            && own.must_stop(&self.member)
         {
             self.admission
                 .reject(emptied_reason(envelope.cluster_id, envelope.to));
@@ -317,12 +313,7 @@ impl PeerDoor {
             Some(Body::Version(_)) => peer_answer::Body::Version(self.member.version_support()),
             Some(Body::Report(_)) => self.member.answer_report().await,
             Some(Body::PolicyCensus(request)) => {
-                Box::pin(crate::member::policy_census::answer(
-                    &self.member,
-                    self.registry.clone(),
-                    request,
-                ))
-                .await
+                Box::pin(policy_census::answer(&self.member, request)).await
             }
             Some(Body::ConfigCensus(request)) => peer_answer::Body::ConfigCensus(
                 Box::pin(self.member.own_config_census(request)).await,
@@ -361,9 +352,9 @@ impl PeerDoor {
     /// A preview can look at every instance, and must not hold up the stream's other requests.
     async fn answer_registry(&self, from: u64, request: RegistryRequest) -> peer_answer::Body {
         if !matches!(request.body, Some(registry_request::Body::Preview(_))) {
-            return peer_answer::Body::Registry(self.registry.answer(from, request));
+            return peer_answer::Body::Registry(self.member.registry().answer(from, request));
         }
-        let registry = self.registry.clone();
+        let registry = self.member.registry().clone();
         let answer = away(move || Ok(registry.answer(from, request))).await;
         peer_answer::Body::Registry(answer.unwrap_or_default())
     }

@@ -106,7 +106,8 @@ pub(super) async fn current_use(member: &Member, request: v1::QuotaReportRequest
     total
 }
 
-pub(super) async fn exchange_regularly(member: &Member, registry: &Registry) {
+pub(super) async fn exchange_regularly(member: &Member) {
+    let registry = member.registry();
     // By edge node: its part of `at_edges`.
     let mut last = HashMap::<u64, ClusterUse>::new();
     loop {

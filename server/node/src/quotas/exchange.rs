@@ -75,7 +75,7 @@ pub(crate) async fn answer(
 
 /// The use at the other members. `None` if this member has to poll them itself.
 async fn ask_collector(member: &Member, max_age: Duration) -> Option<ClusterUse> {
-    let (registry, own) = (member.traffic().registry(), member.options().member_id);
+    let (registry, own) = (member.registry(), member.options().member_id);
     registry.slowdown()?;
     let mut candidates = registry.members();
     candidates.retain(|one| one.id < own && one.down_ms == 0 && one.node.is_some());

@@ -114,13 +114,9 @@ fn follow(
 }
 
 /// Puts the quotas in force before it returns. The future keeps them and their use current, until it is dropped.
-pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + use<> {
-    let registry = registry.clone();
-    let following = follow(
-        member.quotas().clone(),
-        member.store().catalog(),
-        registry.clone(),
-    );
+pub fn keep(member: Member) -> impl Future<Output = ()> {
+    let registry = member.registry().clone();
+    let following = follow(member.quotas().clone(), member.store().catalog(), registry);
     async move {
         let catching_up = Box::pin(async {
             while member.read_barrier().await.is_err() {
@@ -138,7 +134,7 @@ pub fn keep(member: Member, registry: &Registry) -> impl Future<Output = ()> + u
             following,
             catching_up,
             Box::pin(exchange::exchange_regularly(&member)),
-            Box::pin(edges::exchange_regularly(&member, &registry)),
+            Box::pin(edges::exchange_regularly(&member)),
         );
     }
 }

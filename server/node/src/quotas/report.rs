@@ -194,7 +194,7 @@ pub(super) async fn of_member(member: &Member, request: v1::QuotaReportRequest) 
     let own = of_node(
         member.quotas().clone(),
         Some(member.clone()),
-        member.traffic().registry().clone(),
+        member.registry().clone(),
         request,
     );
     if member.traffic().edges().is_none() {

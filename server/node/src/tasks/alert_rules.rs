@@ -1,11 +1,10 @@
 //! The leader checks the alert rules once per report interval, and stores the alerts that fire, change or resolve.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use quorate_alert::{Backups, Finding, Now, Retention, Servers, Tracker};
+use quorate_alert::{Finding, Now, Retention, Servers, Tracker};
 use quorate_policy::{Alerts, Scope};
 use quorate_proto::convert;
 use quorate_proto::v1::{self, Alert};
@@ -40,12 +39,9 @@ pub(super) fn now(started: Instant) -> Now {
 }
 
 /// Runs until this future is dropped.
-pub async fn evaluate(member: Member, registry: Registry, backups: Arc<Mutex<Backups>>) {
+pub async fn evaluate(member: Member) {
     let servers = Mutex::default();
-    tokio::join!(
-        survey(&member, &servers),
-        check(member.clone(), registry, &servers, &backups)
-    );
+    tokio::join!(survey(&member, &servers), check(member.clone(), &servers));
 }
 
 /// Collects the members' reports. It runs beside the checks, which must not wait for a member that is down.
@@ -62,12 +58,7 @@ async fn survey(member: &Member, servers: &Mutex<Servers>) {
     }
 }
 
-async fn check(
-    member: Member,
-    registry: Registry,
-    servers: &Mutex<Servers>,
-    backups: &Mutex<Backups>,
-) {
+async fn check(member: Member, servers: &Mutex<Servers>) {
     let (interval, started) = (member.traffic().interval(), Instant::now());
     let new_tracker = || Tracker::new(interval * DELAY_INTERVALS);
     let (mut last_term, mut tracker, mut retention) = (None, new_tracker(), Retention::default());
@@ -90,7 +81,7 @@ async fn check(
             .chain(tracker.pending());
         let round = Round {
             member: &member,
-            registry: &registry,
+            registry: member.registry(),
             alerting: alerting
                 .flat_map(|key| convert::service_key(Some(key)))
                 .collect(),
@@ -99,7 +90,7 @@ async fn check(
         };
         let mut findings = Box::pin(round.findings()).await;
         findings.extend(servers.lock().findings(2 * DISK_RESERVE));
-        findings.extend(backups.lock().findings(std::time::Instant::now()));
+        findings.extend(member.backups().lock().findings(std::time::Instant::now()));
         // The checks take time, in which another member may have become the leader.
         if leading::term(&member) != term {
             continue;

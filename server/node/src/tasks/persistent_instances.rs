@@ -111,19 +111,19 @@ pub fn define(catalog: watch::Receiver<Catalog>, registry: &Registry) {
 }
 
 /// Gives the registry the definitions at once. Keeps those of the slots that this node leads, until the future is dropped.
-pub fn keep(member: Member, registry: Registry) -> impl Future<Output = ()> {
-    define(member.store().catalog(), &registry);
+pub fn keep(member: Member) -> impl Future<Output = ()> {
+    define(member.store().catalog(), member.registry());
     let removing = Box::pin(orphaned_instances::remove(member.clone()));
     async move {
-        tokio::join!(removing, Box::pin(follow_definitions(member, registry)));
+        tokio::join!(removing, Box::pin(follow_definitions(member)));
     }
 }
 
-async fn follow_definitions(member: Member, registry: Registry) {
+async fn follow_definitions(member: Member) {
     // What is on the disk may have been deleted since. Without a quorum it has to do.
     drop(member.read_barrier().await);
     let shared = Arc::new(Shared {
-        registry,
+        registry: member.registry().clone(),
         catalog: member.store().catalog(),
         probes: Pool::new(member.options().limits.probes),
         isolation: Isolation::default(),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_proto::v1::{RegistryAnswer, RegistryDetour, RegistryRequest};
 use quorate_raft::{PeerAnswer, PeerCall, PeerRequest};
-use quorate_registry::{Registry, Replicator};
+use quorate_registry::Replicator;
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -23,10 +23,10 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_millis(250);
 
 /// Tells every other member, from this call on and until its future is dropped.
-pub fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()> {
+pub fn replicate(member: Member) -> impl Future<Output = ()> {
     let mut told: HashMap<u64, AbortOnDropHandle<()>> = HashMap::new();
     let node = member.node().clone();
-    let probing = Box::pin(stopped::report(member.clone(), registry.clone()));
+    let probing = Box::pin(stopped::report(member.clone()));
     let mut meet = move || {
         let status = member.node().status();
         let others = status.members.iter().map(|other| other.id);
@@ -34,12 +34,7 @@ pub fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()>
         told.retain(|id, _| others.contains(id));
         for id in others {
             told.entry(id).or_insert_with(|| {
-                let telling = tell(
-                    member.clone(),
-                    registry.clone(),
-                    id,
-                    registry.replicator(id),
-                );
+                let telling = tell(member.clone(), id, member.registry().replicator(id));
                 AbortOnDropHandle::new(tokio::spawn(telling))
             });
         }
@@ -56,7 +51,7 @@ pub fn replicate(member: Member, registry: Registry) -> impl Future<Output = ()>
 }
 
 /// Tells one member.
-async fn tell(member: Member, registry: Registry, to: u64, mut replicator: Replicator) {
+async fn tell(member: Member, to: u64, mut replicator: Replicator) {
     let from = member.options().member_id;
     // Through whom, and what ends when that is no longer needed.
     let mut detour: Option<(u64, AbortOnDropHandle<()>)> = None;
@@ -85,7 +80,7 @@ async fn tell(member: Member, registry: Registry, to: u64, mut replicator: Repli
         };
         let answer = answer_to(member.peers().call(first, request)).await;
         if answer.is_none() {
-            let mut thirds = registry.members();
+            let mut thirds = member.registry().members();
             thirds.retain(|one| one.down_ms == 0 && ![from, to].contains(&one.id));
             let mended = detour.take().map(|(_, mended)| mended);
             detour = fastrand::choice(thirds).map(|third| {

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use quorate_proto::v1::{Rollout, RolloutState};
-use quorate_registry::Registry;
 use quorate_rollout::{History, Outcome};
 use quorate_server_base::clock::{now_ms, steady_ms};
 use quorate_server_catalog::rollouts;
@@ -17,17 +16,10 @@ use crate::member::Member;
 const RETENTION_MS: u64 = 24 * 3_600_000;
 
 /// Runs until this future is dropped.
-pub async fn advance(member: Member, registry: Registry) {
+pub async fn advance(member: Member) {
     let all = || Vec::from_iter(rollouts::all(&member.catalog()));
     let look = |service, rollout, history: Option<(u64, History)>, since_ms| {
-        look(
-            member.clone(),
-            registry.clone(),
-            service,
-            rollout,
-            history,
-            since_ms,
-        )
+        look(member.clone(), service, rollout, history, since_ms)
     };
     tokio::join!(time_steps(&member), leading::judge_each(&member, all, look));
 }
@@ -50,7 +42,6 @@ async fn time_steps(member: &Member) {
 /// `history` is that of the rollout with its number. Returns it for the next look.
 async fn look(
     member: Member,
-    registry: Registry,
     service: ServiceKey,
     rollout: Rollout,
     history: Option<(u64, History)>,
@@ -69,7 +60,7 @@ async fn look(
             }
             return Ok(());
         }
-        let mut observation = Box::pin(member.observe(&registry, &service, &rollout)).await?;
+        let mut observation = Box::pin(member.observe(&service, &rollout)).await?;
         observation.looking_ms = steady_ms() - since_ms;
         observation.remember(std::mem::take(&mut history));
         let outcome = quorate_rollout::look(&rollout, &observation, now_ms());

@@ -26,16 +26,16 @@ pub fn hand_over(before: Option<&Catalog>, catalog: &Catalog, registry: &Registr
 
 /// Does that with every change, and removes the updates of departed instances, until this future is dropped.
 /// The registry already has the catalog `known`.
-pub async fn follow(member: Member, registry: Registry, known: Catalog) {
-    let expiring = Box::pin(super::update_expiry::run(member.clone(), registry.clone()));
-    tokio::join!(expiring, follow_changes(member, registry, known));
+pub async fn follow(member: Member, known: Catalog) {
+    let expiring = Box::pin(super::update_expiry::run(member.clone()));
+    tokio::join!(expiring, follow_changes(member, known));
 }
 
-async fn follow_changes(member: Member, registry: Registry, mut known: Catalog) {
+async fn follow_changes(member: Member, mut known: Catalog) {
     let mut changes = member.store().catalog();
     changes.mark_changed();
     while changes.changed().await.is_ok() {
-        let (catalog, registry) = (member.catalog(), registry.clone());
+        let (catalog, registry) = (member.catalog(), member.registry().clone());
         let before = std::mem::replace(&mut known, catalog.clone());
         if !catalog::slots_or_overrides_changed(&before, &catalog) {
             continue;
@@ -49,13 +49,13 @@ async fn follow_changes(member: Member, registry: Registry, mut known: Catalog) 
 }
 
 /// Brings the slots to where they belong whenever this member leads, until this future is dropped.
-pub async fn plan(member: Member, registry: Registry, mut planner: Planner) {
+pub async fn plan(member: Member, mut planner: Planner) {
     loop {
         tokio::time::sleep(EVERY).await;
         if !member.node().is_leader() {
             continue;
         }
-        let (catalog, members) = (member.catalog(), registry.members());
+        let (catalog, members) = (member.catalog(), member.registry().members());
         // Whoever is missing would be taken for removed.
         let agreed = member.node().status().members;
         if !agreed

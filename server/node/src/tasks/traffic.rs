@@ -30,24 +30,25 @@ const NEWCOMER_PAUSE: Duration = Duration::from_millis(50);
 type Queues = HashMap<u64, mpsc::Sender<TrafficBatch>>;
 
 /// Runs until its future is dropped.
-pub async fn exchange(traffic: Traffic, registry: Registry) {
+pub async fn exchange(traffic: Traffic) {
     let (mut queues, mut senders) = (Queues::new(), JoinSet::new());
     let mut last_interval = 0;
     loop {
         tokio::select! {
             () = sleep(traffic.timing().until_tick(steady_ms())) => {}
-            () = hurry_newcomers(&traffic, &registry, &queues) => {}
+            () = hurry_newcomers(&traffic, &queues) => {}
         }
         let interval = steady_ms() / traffic.interval().as_millis() as u64;
         let begins_interval = std::mem::replace(&mut last_interval, interval) != interval;
         if begins_interval {
-            review(&traffic, &registry).await;
+            review(&traffic).await;
         }
-        let local = registry.clone();
+
         let batches = traffic.blocking(move |traffic| {
+            let local = traffic.registry();
             traffic.announce(begins_interval);
             let (nodes, has_sessions) = traffic.update_slots();
-            let subscribers = begins_interval.then(|| all_subscribers(traffic, &local));
+            let subscribers = begins_interval.then(|| all_subscribers(traffic));
             let state = NodeState {
                 has_sessions,
                 subscribers: subscribers.unwrap_or_default(),
@@ -66,7 +67,7 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
         for node in nodes {
             queues.entry(node).or_insert_with(|| {
                 let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
-                senders.spawn(send(traffic.clone(), registry.clone(), node, batches));
+                senders.spawn(send(traffic.clone(), node, batches));
                 queue
             });
         }
@@ -82,12 +83,12 @@ pub async fn exchange(traffic: Traffic, registry: Registry) {
 }
 
 /// Sends the demands of processes that have just begun to enforce a fleet limit, until its future is dropped.
-async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues) {
+async fn hurry_newcomers(traffic: &Traffic, queues: &Queues) {
     loop {
         traffic.newcomers().await;
-        let registry = registry.clone();
+
         let batches = traffic.blocking(move |traffic| {
-            let replicas = |slot| registry.replicas(slot);
+            let replicas = |slot| traffic.registry().replicas(slot);
             traffic.collector().newcomers(steady_ms(), replicas)
         });
         for (node, batch) in batches.await.unwrap_or_default() {
@@ -102,12 +103,13 @@ async fn hurry_newcomers(traffic: &Traffic, registry: &Registry, queues: &Queues
 }
 
 /// The subscribers of this node and of its edge nodes, with one entry for each service and caller.
-fn all_subscribers(traffic: &Traffic, registry: &Registry) -> Vec<TrafficSubscribers> {
+fn all_subscribers(traffic: &Traffic) -> Vec<TrafficSubscribers> {
+    let own = subscribers(traffic.registry());
     let Some(edges) = traffic.edges() else {
-        return subscribers(registry);
+        return own;
     };
     let mut sums = HashMap::<_, u32>::new();
-    for one in subscribers(registry).into_iter().chain(edges.subscribers()) {
+    for one in own.into_iter().chain(edges.subscribers()) {
         let sum = sums.entry((one.service, one.caller)).or_default();
         *sum = sum.saturating_add(one.sessions);
     }
@@ -133,12 +135,7 @@ pub fn subscribers(registry: &Registry) -> Vec<TrafficSubscribers> {
 }
 
 /// Sends one node its batches in order.
-async fn send(
-    traffic: Traffic,
-    registry: Registry,
-    node: u64,
-    mut batches: mpsc::Receiver<TrafficBatch>,
-) {
+async fn send(traffic: Traffic, node: u64, mut batches: mpsc::Receiver<TrafficBatch>) {
     while let Some(batch) = batches.recv().await {
         let answer = traffic.call(node, PeerRequest::TrafficBatch(batch), TIMEOUT);
         let Some(PeerAnswer::TrafficDecisions(decisions)) = answer.await else {
@@ -148,9 +145,10 @@ async fn send(
         if decisions.shares.is_empty() {
             continue;
         }
-        let registry = registry.clone();
+
         let applying = traffic.blocking(move |traffic| {
             let (collector, edges) = (traffic.collector(), traffic.edges());
+            let registry = traffic.registry();
             collector.distribute(&decisions.shares, |service, session, quotas| {
                 match (session.edge, &edges) {
                     (None, _) => registry.send_quota(service, session.id, Event::Quotas(quotas)),
@@ -166,7 +164,8 @@ async fn send(
     }
 }
 
-async fn review(traffic: &Traffic, registry: &Registry) {
+async fn review(traffic: &Traffic) {
+    let registry = traffic.registry();
     let suspects = traffic.blocking(|traffic| traffic.with_replica(|replica| replica.suspects()));
     for service in suspects.await.unwrap_or_default() {
         if !registry.leads(&service) {

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use quorate_registry::Registry;
 use quorate_server_catalog::catalog::{self, updates};
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +14,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of removals in one catalog update.
 const MAX_REMOVALS: usize = 1_000;
 
-pub(super) async fn run(member: Member, registry: Registry) {
+pub(super) async fn run(member: Member) {
     let mut unused_since = HashMap::new();
     loop {
         sleep(INTERVAL).await;
@@ -25,7 +24,7 @@ pub(super) async fn run(member: Member, registry: Registry) {
             continue;
         }
         let mut expired = Vec::new();
-        for one in registry.unused_updates() {
+        for one in member.registry().unused_updates() {
             let version = (
                 updates::name(&one),
                 one.signature.as_ref().map(|signature| signature.at_ms),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use quorate_proto::v1::registry_server::SERVICE_NAME as REGISTRY;
-use quorate_registry::Registry;
 use quorate_server_node::member::Member;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
@@ -20,9 +19,9 @@ use super::health::registry_checks;
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Keeps the status of the service `quorate.v1.Registry` equal to `/readyz/registry`.
-pub(crate) async fn report_registry(reporter: HealthReporter, member: Member, registry: Registry) {
+pub(crate) async fn report_registry(reporter: HealthReporter, member: Member) {
     let is_ready = || {
-        registry_checks(&member, &registry)
+        registry_checks(&member)
             .iter()
             .all(|(_, outcome)| outcome.is_ok())
     };

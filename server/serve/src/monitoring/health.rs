@@ -11,7 +11,6 @@ use axum::Json;
 use axum::extract::{Path, RawQuery, State};
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{AlarmMember, AlarmType};
-use quorate_registry::Registry;
 use quorate_server_base::service_error;
 use quorate_server_base::service_error::ServiceError;
 use quorate_server_node::member::Member;
@@ -167,18 +166,19 @@ pub(super) async fn readyz_registry(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    Options::parse(query).respond(&registry_checks(&watched.member, &watched.registry))
+    Options::parse(query).respond(&registry_checks(&watched.member))
 }
 
 /// The conditions for serving registration and discovery.
 ///
 /// The warm-up is not among them: it waits for clients to register again, and behind a load balancer they can reach
 /// only nodes that are ready.
-pub(super) fn registry_checks(member: &Member, registry: &Registry) -> [Check; 3] {
+pub(super) fn registry_checks(member: &Member) -> [Check; 3] {
     let own = member.options().member_id;
     let members = member.node().status().members;
     let is_member = members.iter().any(|known| known.id == own);
-    let own = registry.members().into_iter().find(|seen| seen.id == own);
+    let mut seen = member.registry().members().into_iter();
+    let own = seen.find(|seen| seen.id == own);
     let own = own.and_then(|own| own.node).unwrap_or_default();
     let is_running = !member.draining().is_cancelled();
     [

@@ -13,7 +13,6 @@ use axum::Router;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use quorate_registry::Registry;
 use quorate_server_api::WriteMetrics;
 use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_config::Config;
@@ -28,7 +27,6 @@ pub(crate) use self::methods::METHODS;
 #[derive(Clone)]
 struct Watched {
     member: Member,
-    registry: Registry,
     auth: Auth,
     links: Arc<PeerLinks>,
     node: metrics::Node,
@@ -43,7 +41,7 @@ struct Watched {
 pub(crate) fn router(
     config: &Config,
     member: &Member,
-    registry: &Registry,
+
     auth: &Auth,
     links: Arc<PeerLinks>,
     connections: Arc<ConnectionLimit>,
@@ -61,12 +59,11 @@ pub(crate) fn router(
         .route("/debug/vars", get(variables))
         .with_state(Watched {
             member: member.clone(),
-            registry: registry.clone(),
             auth: auth.clone(),
             links,
             node: metrics::Node {
                 id: member.options().member_id,
-                registry: registry.clone(),
+                registry: member.registry().clone(),
                 tls: Arc::clone(&member.options().tls),
                 connections,
                 front_ends,

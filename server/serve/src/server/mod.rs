@@ -42,6 +42,7 @@ use super::ready_file::{Ready, ReadyFile};
 use super::{advertised, banner, history_check, repair, service_manager, state};
 use crate::listener::client_threads::ClientThreads;
 use crate::listener::{self, Addresses, Listeners, descriptors};
+use crate::monitoring::grpc_health;
 use crate::{bootstrap, monitoring};
 
 /// Over how long clients spread their return after a drain notice.
@@ -58,7 +59,6 @@ pub(super) struct Server {
     /// Resolves with the reason if the member's settings are unsafe for the state of authentication.
     exposed: Shared<BoxFuture<'static, String>>,
     admission: Arc<Admission>,
-    registry: Registry,
     health: HealthReporter,
     threads: ClientThreads,
     front_ends: Vec<Box<dyn FrontEnd>>,
@@ -168,42 +168,28 @@ impl Server {
                 Arc::clone(data_dir),
             ));
         }
-        keepers.spawn(registry_replication::replicate(
-            member.clone(),
-            registry.clone(),
-        ));
+        keepers.spawn(registry_replication::replicate(member.clone()));
         // Before any client is answered.
         let known = member.catalog();
         slot_placement::hand_over(None, &known, &registry);
-        keepers.spawn(slot_placement::follow(
-            member.clone(),
-            registry.clone(),
-            known,
-        ));
+        keepers.spawn(slot_placement::follow(member.clone(), known));
         keepers.spawn(policy_delivery::follow(
             member.store().catalog(),
             registry.clone(),
         ));
-        keepers.spawn(quorate_server_node::quotas::keep(member.clone(), &registry));
-        keepers.spawn(persistent_instances::keep(member.clone(), registry.clone()));
-        keepers.spawn(quorate_server_node::tasks::links::import(
-            member.clone(),
-            registry.clone(),
-        ));
+        keepers.spawn(quorate_server_node::quotas::keep(member.clone()));
+        keepers.spawn(persistent_instances::keep(member.clone()));
+        keepers.spawn(quorate_server_node::tasks::links::import(member.clone()));
         let planner = Planner::new(config.slot_moves, config.data_node_patience);
-        keepers.spawn(slot_placement::plan(
-            member.clone(),
-            registry.clone(),
-            planner,
-        ));
+        keepers.spawn(slot_placement::plan(member.clone(), planner));
         keepers.spawn(cluster_version::raise(member.clone()));
         keepers.spawn(lease_expiry::keep(member.clone()));
         keepers.spawn(lock_delays::end(member.clone()));
         keepers.spawn(v2_upkeep::keep(member.clone()));
-        keepers.spawn(traffic::exchange(traffic.clone(), registry.clone()));
+        keepers.spawn(traffic::exchange(traffic.clone()));
         keepers.spawn(traffic::fetch_history(traffic));
         keepers.spawn(registry_expiry::sweep(registry.clone()));
-        keepers.spawn(rollouts::advance(member.clone(), registry.clone()));
+        keepers.spawn(rollouts::advance(member.clone()));
         let secured = CancellationToken::new();
         if let Some((to, settings)) = destination.zip(config.backups.clone()) {
             // A shutdown waits for its last write to the log archive.
@@ -220,11 +206,7 @@ impl Server {
                 }
             });
         }
-        keepers.spawn(alert_rules::evaluate(
-            member.clone(),
-            registry.clone(),
-            Arc::clone(member.backups()),
-        ));
+        keepers.spawn(alert_rules::evaluate(member.clone()));
         keepers.spawn(config_releases::run(member.clone()));
         keepers.spawn(alert_delivery::deliver(member.clone()));
         keepers.spawn(installation::keep(member.clone()));
@@ -272,12 +254,8 @@ impl Server {
         keepers.spawn(registry_rights::enforce(auth.clone(), registry.clone()));
 
         let health = HealthReporter::new();
-        keepers.spawn(monitoring::grpc_health::report_registry(
-            health.clone(),
-            member.clone(),
-            registry.clone(),
-        ));
-        let base = Routes::new(monitoring::grpc_health::service(&health, &stopping));
+        keepers.spawn(grpc_health::report_registry(health.clone(), member.clone()));
+        let base = Routes::new(grpc_health::service(&health, &stopping));
         let origins = Origins::new(config.cors.iter().map(config::Origin::header));
         let urls = &member.options().client_urls;
         let browsers = BrowserPolicy::new(origins, &config.host_whitelist, urls);
@@ -287,7 +265,6 @@ impl Server {
         let monitoring = monitoring::router(
             config,
             &member,
-            &registry,
             &auth,
             Arc::clone(&links),
             Arc::clone(&connections),
@@ -303,7 +280,6 @@ impl Server {
         );
         let (service, server) = Service::new(
             member.clone(),
-            registry.clone(),
             auth.clone(),
             Arc::clone(&links),
             Arc::new(edges.clone()),
@@ -352,7 +328,6 @@ impl Server {
         let peer_routes = peers::server::routes(
             base,
             member.clone(),
-            registry.clone(),
             Arc::clone(&admission),
             links,
             Arc::new(edges),
@@ -381,7 +356,6 @@ impl Server {
             secured,
             exposed,
             admission,
-            registry,
             health,
             threads,
             front_ends,

@@ -71,9 +71,9 @@ impl Server {
         crate::let_leave(&mut self.front_ends).await;
         self.front_ends.iter_mut().for_each(|one| one.stop());
         self.accepting.stop().await;
-        self.registry
-            .drain(RECONNECT_WITHIN, "the server is stopping");
-        self.registry.stop();
+        let registry = self.member.registry();
+        registry.drain(RECONNECT_WITHIN, "the server is stopping");
+        registry.stop();
         self.stopping.cancel();
         let threads = self.threads;
         tokio::task::spawn_blocking(move || threads.join())

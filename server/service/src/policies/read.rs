@@ -136,7 +136,7 @@ impl Service {
             },
             service: request.service,
         };
-        let mut counted = policy_census::collect(&admin.member, &admin.registry, &census).await;
+        let mut counted = policy_census::collect(&admin.member, &census).await;
         // A service's callers must not learn each other's names and addresses.
         if user
             .require_all(&services_of(&scope), ServiceRight::Operate)

@@ -73,7 +73,7 @@ impl Service {
             service: Some(service.into()),
             revision: u64::MAX,
         };
-        let mut census = policy_census::collect(&admin.member, &admin.registry, &request).await;
+        let mut census = policy_census::collect(&admin.member, &request).await;
         // A service's callers must not learn each other's names and addresses.
         let sees_all = user.require(service, Operate).is_ok();
         census

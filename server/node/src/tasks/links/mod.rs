@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quorate_auth::Actor;
 use quorate_proto::v1;
-use quorate_registry::{Import, Registry, SourceId};
+use quorate_registry::{Import, SourceId};
 use quorate_server_base::links::state::LinkState;
 use quorate_server_catalog::links;
 use quorate_store::Catalog;
@@ -32,7 +32,7 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(2);
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until this future is dropped.
-pub async fn import(member: Member, registry: Registry) {
+pub async fn import(member: Member) {
     let (mut catalog, server) = (member.store().catalog(), Handle::current());
     // Most clusters never need the thread.
     if catalog
@@ -50,7 +50,7 @@ pub async fn import(member: Member, registry: Registry) {
             .build();
         match runtime {
             Ok(runtime) => {
-                runtime.block_on(stop.run_until_cancelled(supervise(member, registry, server)));
+                runtime.block_on(stop.run_until_cancelled(supervise(member, server)));
             }
             Err(error) => tracing::error!(%error, "cannot start the links; restart this member"),
         }
@@ -73,19 +73,9 @@ struct Running {
 }
 
 impl Running {
-    fn start(
-        document: v1::LinkImport,
-        member: &Member,
-        registry: &Registry,
-        server: &Handle,
-    ) -> Self {
+    fn start(document: v1::LinkImport, member: &Member, server: &Handle) -> Self {
         let (home, learned) = watch::channel(document.home.clone().unwrap_or_default());
-        let following = follow(
-            member.clone(),
-            document.clone(),
-            home.clone(),
-            registry.clone(),
-        );
+        let following = follow(member.clone(), document.clone(), home.clone());
         // Other writers wait for its turn, so it must not wait for a transfer on this thread.
         let storing = server.spawn(store_home(member.clone(), document.clone(), learned));
         Self {
@@ -123,9 +113,9 @@ async fn store_home(
 }
 
 /// Runs each import, and starts it again when an operator changes it.
-async fn supervise(member: Member, registry: Registry, server: Handle) {
+async fn supervise(member: Member, server: Handle) {
     let (mut catalog, mut tasks) = (member.store().catalog(), Vec::<Running>::new());
-    let audits = audit(member.clone(), registry.clone(), server.clone());
+    let audits = audit(member.clone(), server.clone());
     let _audits = AbortOnDropHandle::new(tokio::spawn(audits));
     catalog.mark_changed();
     while catalog.changed().await.is_ok() {
@@ -146,14 +136,15 @@ async fn supervise(member: Member, registry: Registry, server: Handle) {
                 .find(|it| links::has_same_settings(&one, &it.document))
             {
                 Some(task) => task.update(one.home),
-                None => tasks.push(Running::start(one, &member, &registry, &server)),
+                None => tasks.push(Running::start(one, &member, &server)),
             }
         }
     }
 }
 
 /// Finds the copies that other nodes have changed, and removes those of regions that are no longer linked.
-async fn audit(member: Member, registry: Registry, server: Handle) {
+async fn audit(member: Member, server: Handle) {
+    let registry = member.registry();
     let is_unlinked =
         |region: &String| !links::imported_regions(&member.catalog()).contains(region);
     loop {
@@ -187,17 +178,13 @@ struct Link {
     events: mpsc::Sender<Event>,
 }
 
-async fn follow(
-    member: Member,
-    document: v1::LinkImport,
-    home: watch::Sender<v1::LinkHome>,
-    registry: Registry,
-) {
+async fn follow(member: Member, document: v1::LinkImport, home: watch::Sender<v1::LinkHome>) {
     let region = document.token.clone().unwrap_or_default().home_region;
     // Short, so that flow control slows the home cluster down while this thread is busy.
     let (sender, mut events) = mpsc::channel(4);
+    let keep = Duration::from_millis(document.keep_ms);
     let mut link = Link {
-        import: registry.import(&region, Duration::from_millis(document.keep_ms)),
+        import: member.registry().import(&region, keep),
         document,
         home,
         liveness: Arc::new(Mutex::new(home::Liveness::new(Instant::now()))),

@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_registry::Registry;
 use quorate_server_base::address;
 use quorate_server_base::peer_client::CONNECT_WITHIN;
 use quorate_server_base::probe::resolve;
@@ -15,7 +14,8 @@ use crate::member::Member;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until this future is dropped.
-pub(super) async fn report(member: Member, registry: Registry) {
+pub(super) async fn report(member: Member) {
+    let registry = member.registry();
     // Persistent instances are registered after the same barrier, and no view is complete without them.
     drop(member.read_barrier().await);
     loop {

@@ -13,7 +13,13 @@ use super::Watched;
 
 impl Watched {
     pub(super) fn quotas(&self, user: Option<&User>, to: &mut Sheet<'_>) -> fmt::Result {
-        let current = || quotas::current(self.member.quotas(), Some(&self.member), &self.registry);
+        let current = || {
+            quotas::current(
+                self.member.quotas(),
+                Some(&self.member),
+                &self.node.registry,
+            )
+        };
         write(user, &self.member.catalog(), current, to)
     }
 }

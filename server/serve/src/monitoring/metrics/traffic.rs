@@ -73,7 +73,7 @@ impl Watched {
             refusals.flatten(),
         )?;
         let ejected = replica.ejected.iter();
-        let ejected = ejected.filter(|(service, _)| self.registry.leads(service));
+        let ejected = ejected.filter(|(service, _)| self.node.registry.leads(service));
         to.gauges(
             "quorate_traffic_ejected_instances",
             "Number of a service's instances that are ejected for all callers; only on its slot's primary",
