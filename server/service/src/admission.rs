@@ -22,7 +22,6 @@ use tokio::sync::watch;
 use super::admin::Admin;
 use super::maintenance::Maintenance;
 use super::site::Site;
-use super::throttle::Throttle;
 use super::{Caller, Permitted, RegistryService, Trusted, User};
 
 /// The operations of a server; cheap to clone.
@@ -60,22 +59,7 @@ impl Service {
         let site = Opaque::new(site);
         let trusted = Trusted::new(site.clone(), auth.clone());
         let service = Self(Opaque::new(Parts {
-            registry: RegistryService::new(
-                site.registry().clone(),
-                site.traffic().clone(),
-                auth.clone(),
-                trace_url,
-                Throttle(site.quotas().clone()),
-                {
-                    let site = site.clone();
-                    move || site.has_leader()
-                },
-                {
-                    let site = site.clone();
-                    move || site.network()
-                },
-            )
-            .with_audit_log(site.member().ok().cloned()),
+            registry: RegistryService::new(&site, auth.clone(), trace_url),
             maintenance: Maintenance::default(),
             grants: tokio::sync::Mutex::default(),
             compaction_requests: watch::Sender::default(),

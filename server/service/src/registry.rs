@@ -36,7 +36,7 @@ impl RegistryService {
         caller: &Caller,
         request: v1::DeregisterRequest,
     ) -> Result<v1::DeregisterResponse, Error> {
-        let registry = self.admit(caller, request.service.as_ref(), Register)?;
+        let (registry, _) = self.admit_sender(caller, request.service.as_ref(), Register)?;
         let user = self.user(caller)?;
         request
             .signature
@@ -48,7 +48,7 @@ impl RegistryService {
             let service = convert::service_key(request.service.as_ref())?;
             let action = format!("deregister instance {} of {service}", request.id);
             let signature = audit::signed(request.signature, &user);
-            Box::pin(audit::record(self.audit_log.as_ref(), action, signature)).await;
+            Box::pin(audit::record(self.audit_log(), action, signature)).await;
         }
         Ok(response)
     }

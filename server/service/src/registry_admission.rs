@@ -12,12 +12,14 @@ use quorate_server_base::printable::printable;
 use quorate_server_base::service_error::{ServiceError, from_error};
 use quorate_server_node::auth::{Auth, Identity};
 use quorate_server_node::host::Network;
+use quorate_server_node::member::Member;
 use quorate_server_node::member::traffic::Traffic;
 use quorate_types::service::MAX_NAME;
 use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey};
 
 use super::Caller;
 use super::throttle::Throttle;
+use crate::site::Site;
 
 /// The namespace that stands for all namespaces in a scope.
 pub const ALL_NAMESPACES: &str = "*";
@@ -28,70 +30,60 @@ pub struct RegistryService {
     registry: Opaque<Registry>,
     traffic: Opaque<Traffic>,
     auth: Auth,
-    /// Without a leader, this member may lack a newer user or grant.
-    has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
-    pub(super) network: Arc<dyn Fn() -> Network + Send + Sync>,
+    /// `None` only in the tests of front ends.
+    site: Option<Opaque<Site>>,
     /// The template of links to traces; empty: none.
     pub(super) trace_url: Arc<str>,
     pub(super) throttle: Throttle,
-    /// The member that writes the audit log; `None` on an edge node.
-    pub(super) audit_log: Option<quorate_server_node::member::Member>,
 }
 
 impl RegistryService {
-    pub(crate) fn new(
-        registry: Registry,
-        traffic: Traffic,
-        auth: Auth,
-        trace_url: &str,
-        throttle: Throttle,
-        has_leader: impl Fn() -> bool + Send + Sync + 'static,
-        network: impl Fn() -> Network + Send + Sync + 'static,
-    ) -> Self {
+    pub(crate) fn new(site: &Opaque<Site>, auth: Auth, trace_url: &str) -> Self {
         Self {
-            registry: Opaque::new(registry),
-            traffic: Opaque::new(traffic),
+            registry: Opaque::new(site.registry().clone()),
+            traffic: Opaque::new(site.traffic().clone()),
             auth,
-            has_leader: Arc::new(has_leader),
-            network: Arc::new(network),
+            site: Some(site.clone()),
             trace_url: trace_url.into(),
-            throttle,
-            audit_log: None,
+            throttle: Throttle(site.quotas().clone()),
         }
     }
 
-    pub(crate) fn with_audit_log(
-        self,
-        audit_log: Option<quorate_server_node::member::Member>,
-    ) -> Self {
-        Self { audit_log, ..self }
+    /// The member that writes the audit log; `None` on an edge node.
+    pub(super) fn audit_log(&self) -> Option<&Member> {
+        self.site.as_ref()?.member().ok()
+    }
+
+    pub(super) fn network(&self) -> Network {
+        let network = self.site.as_ref().map(|site| site.network());
+        network.unwrap_or_default()
     }
 
     /// For the tests of front ends: a registry without a cluster or users.
     #[doc(hidden)]
     pub fn alone(registry: &Registry) -> Self {
-        Self::new(
-            registry.clone(),
-            Traffic::alone(registry),
-            Auth::disabled(),
-            "",
-            Throttle::default(),
-            || true,
-            Network::default,
-        )
+        Self {
+            registry: Opaque::new(registry.clone()),
+            traffic: Opaque::new(Traffic::alone(registry)),
+            auth: Auth::disabled(),
+            site: None,
+            trace_url: Arc::default(),
+            throttle: Throttle::default(),
+        }
     }
 
     /// If rejected credentials may be valid at a member that is up to date, the SDK is told so.
     pub fn status(&self, error: Error) -> ServiceError {
-        let is_stale = error.code() == ErrorCode::Unauthenticated && !(self.has_leader)();
+        let is_stale =
+            error.code() == ErrorCode::Unauthenticated && lacks_leader(self.site.as_ref());
         let error = from_error(error);
         if is_stale { error.stale() } else { error }
     }
 
     /// The rights of a session.
     pub(super) fn session_rights(&self, user: User) -> Arc<dyn Rights> {
-        let has_leader = Arc::clone(&self.has_leader);
-        Arc::new(SessionRights { user, has_leader })
+        let site = self.site.clone();
+        Arc::new(SessionRights { user, site })
     }
 
     /// Finds the caller's user.
@@ -110,17 +102,7 @@ impl RegistryService {
         Ok(caller.pinned(identity.map_err(unidentified)?))
     }
 
-    /// Admits a request about one service.
-    pub(super) fn admit(
-        &self,
-        caller: &Caller,
-        service: Option<&v1::ServiceKey>,
-        right: ServiceRight,
-    ) -> Result<&Registry, Error> {
-        Ok(self.admit_sender(caller, service, right)?.0)
-    }
-
-    /// Admits a request like [`admit`](Self::admit), and also returns the sender, who is charged for what it creates.
+    /// Admits a request about one service, and returns the sender, who is charged for what it creates.
     pub(super) fn admit_sender(
         &self,
         caller: &Caller,
@@ -339,7 +321,7 @@ impl std::fmt::Debug for User {
 
 struct SessionRights {
     user: User,
-    has_leader: Arc<dyn Fn() -> bool + Send + Sync>,
+    site: Option<Opaque<Site>>,
 }
 
 impl std::fmt::Debug for SessionRights {
@@ -364,7 +346,7 @@ impl Rights for SessionRights {
     }
 
     fn may_be_outdated(&self) -> bool {
-        !(self.has_leader)()
+        lacks_leader(self.site.as_ref())
     }
 
     fn check_credentials(&self) -> Result<(), Error> {
@@ -400,6 +382,11 @@ impl Rights for SessionRights {
             granting.next().map(drop).ok_or(error)
         })
     }
+}
+
+/// Without a leader, this member may lack a newer user or grant.
+fn lacks_leader(site: Option<&Opaque<Site>>) -> bool {
+    site.is_some_and(|site| !site.has_leader())
 }
 
 fn unidentified(error: AuthError) -> Error {

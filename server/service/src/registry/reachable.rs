@@ -29,7 +29,7 @@ impl RegistryService {
     /// For a client on this server's loopback, the address at which other hosts reach both.
     pub async fn shared_host(&self, source: Option<IpAddr>) -> Option<IpAddr> {
         source.filter(IpAddr::is_loopback)?;
-        Box::pin((self.network)().own_address()).await
+        Box::pin(self.network().own_address()).await
     }
 
     /// Replaces a wildcard host with that of the client at `source`.
@@ -54,7 +54,7 @@ impl RegistryService {
     /// Logs a warning if consumers cannot call an address.
     pub fn review_address(&self, id: &str, given: &str, source: Option<IpAddr>) {
         let spans_hosts = address::is_local(given)
-            && source.is_some_and(|source| !source.is_loopback() || (self.network)().spans_hosts());
+            && source.is_some_and(|source| !source.is_loopback() || self.network().spans_hosts());
         if let Some(warning) = address::instance_warning(given, spans_hosts)
             && may_warn()
         {
