@@ -232,6 +232,22 @@ impl Service {
         Ok((self.0.site.admin()?, self.0.registry.user(caller)?))
     }
 
+    /// As [`admit_operator`](Self::admit_operator), after [`admit_anyone`](Self::admit_anyone).
+    pub(super) fn admit_at_member(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
+        self.admit_anyone(caller)?;
+        Ok(self.admit_operator(caller)?)
+    }
+
+    /// Admits any user, and waits briefly for the newest catalog and rights. The operation checks what it touches.
+    pub(super) async fn admit_caught_up(
+        &self,
+        caller: &Caller,
+    ) -> Result<(&Admin, User), ServiceError> {
+        let admitted = self.admit_at_member(caller)?;
+        self.catch_up().await;
+        Ok(admitted)
+    }
+
     /// The largest message that an API should decode for a write.
     pub fn max_message_bytes(&self) -> usize {
         self.0.site.max_bytes().0 + MESSAGE_OVERHEAD

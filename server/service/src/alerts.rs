@@ -125,8 +125,7 @@ impl Service {
         caller: &Caller,
         namespace: &str,
     ) -> Result<(Catalog, User, bool), ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         let namespace = if namespace.is_empty() {
             ALL_NAMESPACES
         } else {

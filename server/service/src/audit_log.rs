@@ -60,8 +60,7 @@ impl Service {
         caller: &Caller,
         filter: &AuditFilter,
     ) -> Result<AuditPage, ServiceError> {
-        let member = self.admit_anyone(caller)?;
-        let (_, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         // Another member may just have taken a change, or revoked the role.
         let stale = !self.catch_up().await;
         if !user.is_root() {
@@ -69,7 +68,7 @@ impl Service {
             return Err(from_code(ErrorCode::PermissionDenied, why));
         }
         let search = filter.search.to_lowercase();
-        let mut records: Vec<_> = catalog::numbered_audit(&member.catalog())
+        let mut records: Vec<_> = catalog::numbered_audit(&admin.member.catalog())
             .map(|(id, record)| AuditEntry::new(id, record))
             .filter(|one| filter.user.is_empty() || one.user == filter.user)
             .filter(|one| one.has_words(&search))

@@ -20,15 +20,13 @@ impl Service {
         &self,
         caller: &Caller,
     ) -> Result<Arc<ClusterReport>, ServiceError> {
-        let member = self.admit_anyone(caller)?;
-        let (admin, _) = self.admit_operator(caller)?;
-        let observing = Box::pin(observe(member.clone()));
+        let (admin, _) = self.admit_at_member(caller)?;
+        let observing = Box::pin(observe(admin.member.clone()));
         admin.report.get(MAX_REPORT_AGE, observing).await
     }
 
     pub fn slot_report(&self, caller: &Caller) -> Result<SlotReport, ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, _) = self.admit_operator(caller)?;
+        let (admin, _) = self.admit_at_member(caller)?;
         Ok(admin.placement().into())
     }
 }

@@ -15,6 +15,7 @@ use utoipa::ToSchema;
 
 use super::diagnosis::{MAX_REPORT_AGE, REPORT_TIMEOUT};
 use super::{Caller, Service};
+use crate::admin::Admin;
 
 /// Selects a page of edge nodes.
 pub struct EdgeNodeFilter {
@@ -48,12 +49,17 @@ impl Service {
         caller: &Caller,
         filter: &EdgeNodeFilter,
     ) -> Result<EdgeNodePage, ServiceError> {
-        let member = self.admit_anyone(caller)?.clone();
-        let (admin, _) = self.admit_operator(caller)?;
-        let own = Arc::clone(&admin.edges);
+        let (admin, _) = self.admit_at_member(caller)?;
+        Ok(EdgeNodePage::new(&*admin.all_edges().await?, filter))
+    }
+}
+
+impl Admin {
+    /// A recent list of the cluster's edge nodes.
+    pub(crate) async fn all_edges(&self) -> Result<Arc<EdgeList>, ServiceError> {
+        let (member, own) = (self.member.clone(), Arc::clone(&self.edges));
         let listing = Box::pin(async move { list_edges(&member, &*own).await });
-        let all = admin.edge_list.get(MAX_REPORT_AGE, listing).await?;
-        Ok(EdgeNodePage::new(&all, filter))
+        self.edge_list.get(MAX_REPORT_AGE, listing).await
     }
 }
 

@@ -72,14 +72,13 @@ impl Service {
         namespace: &str,
         service: &str,
     ) -> Result<(Vec<(u64, v1::Override)>, bool), ServiceError> {
-        let member = self.admit_anyone(caller)?;
-        let (_, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         let filtered = user.admit_listing(namespace)?;
         let wanted = v1::ServiceScope {
             prefix: service.is_empty(),
             ..scope_of(namespace, service)
         };
-        let mut overrides = catalog::numbered_overrides(&member.catalog());
+        let mut overrides = catalog::numbered_overrides(&admin.member.catalog());
         overrides.retain(|(_, one)| {
             let scope = scope_of_target(one.target.as_ref());
             overlap(&scope, &wanted) && user.may_discover_some(&scope)

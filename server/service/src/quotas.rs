@@ -43,9 +43,8 @@ impl Service {
         caller: &Caller,
         request: v1::ListQuotasRequest,
     ) -> Result<v1::ListQuotasResponse, ServiceError> {
-        let member = self.admit_anyone(caller)?.clone();
-        let (admin, user) = self.admit_operator(caller)?;
-        self.catch_up().await;
+        let (admin, user) = self.admit_caught_up(caller).await?;
+        let member = admin.member.clone();
         let collecting = collect(member.clone());
         let reports = admin
             .quota_use

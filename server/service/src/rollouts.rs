@@ -99,8 +99,7 @@ impl Service {
         caller: &Caller,
         request: v1::ListRolloutsRequest,
     ) -> Result<v1::ListRolloutsResponse, ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         let namespace = or_default(&request.namespace);
         let filtered = user.admit_listing(namespace)?;
         self.catch_up().await;
@@ -123,8 +122,7 @@ impl Service {
         service: Option<&v1::ServiceKey>,
         right: ServiceRight,
     ) -> Result<(&Admin, User, ServiceKey), ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         let service = convert::service_key(service)?;
         user.require(&service, right)?;
         Ok((admin, user, service))

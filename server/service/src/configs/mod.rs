@@ -68,7 +68,7 @@ impl Service {
         caller: &Caller,
         mut request: v1::PublishConfigRequest,
     ) -> Result<v1::ConfigChanges, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let right = if request.dry_run {
             ReadConfig
         } else {
@@ -124,7 +124,7 @@ impl Service {
         caller: &Caller,
         request: v1::ChangeConfigRequest,
     ) -> Result<v1::ConfigDocument, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), WriteConfig)?;
         let mut change = Change::new(admin, user, request.signature.clone(), request.force)?;
         let stored = configs::document(&admin.member.catalog(), &key).unwrap_or_default();
@@ -159,7 +159,7 @@ impl Service {
         request: v1::ChangeConfigRequest,
         fail_if_in_use: bool,
     ) -> Result<v1::ConfigDocument, ServiceError> {
-        let (_, user) = self.admit_configs(caller).await?;
+        let (_, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), WriteConfig)?;
         let status = Box::pin(self.config_status(caller, usage::request(&(&key).into()))).await;
         let warning = match status {
@@ -176,14 +176,6 @@ impl Service {
         let mut document = Box::pin(self.change_config(caller, request)).await?;
         document.warnings.extend(warning);
         Ok(document)
-    }
-
-    /// Admits any user, and waits briefly for the newest documents and rights. The operation checks each document.
-    async fn admit_configs(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
-        self.admit_anyone(caller)?;
-        let admitted = self.admit_operator(caller)?;
-        self.catch_up().await;
-        Ok(admitted)
     }
 }
 

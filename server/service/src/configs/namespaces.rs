@@ -18,7 +18,7 @@ impl Service {
         &self,
         caller: &Caller,
     ) -> Result<Vec<v1::ConfigNamespace>, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let mut all = namespaces::all(&admin.member.catalog());
         all.retain(|one| {
             user.admit_listing(&one.namespace).is_ok()
@@ -37,7 +37,7 @@ impl Service {
         given: v1::ConfigNamespace,
         signature: Option<v1::Signature>,
     ) -> Result<bool, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let scope = all_services(ServiceKey::new(&given.namespace, "any")?.namespace());
         user.require_all(&scope, WriteConfig)?;
         let signature = audit::signed(signature, &user);

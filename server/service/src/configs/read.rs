@@ -24,7 +24,7 @@ impl Service {
         caller: &Caller,
         request: v1::GetConfigRequest,
     ) -> Result<v1::GetConfigResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), ReadConfig)?;
         let catalog = admin.member.catalog();
         let document = configs::existing(&catalog, &key)?;
@@ -52,7 +52,7 @@ impl Service {
         caller: &Caller,
         request: v1::ListConfigsRequest,
     ) -> Result<v1::ListConfigsResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let (member, catalog) = (admin.member.clone(), admin.member.catalog());
         let is_review = request.compare_rules;
         let list = move || {
@@ -96,7 +96,7 @@ impl Service {
         caller: &Caller,
         request: v1::ListConfigVersionsRequest,
     ) -> Result<v1::ListConfigVersionsResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), ReadConfig)?;
         let catalog = admin.member.catalog();
         let document = Some(configs::existing(&catalog, &key)?);
@@ -114,7 +114,7 @@ impl Service {
         caller: &Caller,
         request: v1::DiffConfigRequest,
     ) -> Result<v1::DiffConfigResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), ReadConfig)?;
         let catalog = admin.member.catalog();
         let document = configs::existing(&catalog, &key)?;
@@ -148,7 +148,7 @@ impl Service {
         caller: &Caller,
         request: v1::ConfigStatusRequest,
     ) -> Result<v1::ConfigStatusResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let key = require(&user, request.document.as_ref(), ReadConfig)?;
         let member = &admin.member;
         let mut document = configs::existing(&member.catalog(), &key)?;

@@ -19,7 +19,7 @@ impl Service {
         caller: &Caller,
         request: v1::SearchConfigsRequest,
     ) -> Result<v1::SearchConfigsResponse, ServiceError> {
-        let (admin, user) = self.admit_configs(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let query = Query::new(&request.text, request.match_case)
             .map_err(ServiceError::invalid_argument)?;
         let limit = match request.limit {

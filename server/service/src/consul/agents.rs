@@ -1,14 +1,12 @@
 //! The edge nodes of all members, as the agents of Consul's nodes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use quorate_proto::v1::{AgentProbe, AgentProbeResult, HostAgent};
 use quorate_server_base::service_error::ServiceError;
 
-use crate::diagnosis::MAX_REPORT_AGE;
 use crate::site::Site;
-use crate::{Caller, Permitted, Trusted, list_edges};
+use crate::{Caller, Permitted, Trusted};
 
 /// The edge nodes that are connected to a member.
 pub struct Agents {
@@ -21,10 +19,7 @@ pub struct Agents {
 impl Permitted {
     /// Queries the other members, unless this member has a recent list. Fails at an edge node.
     pub async fn connected_agents(&self) -> Result<Agents, ServiceError> {
-        let admin = self.site.admin()?;
-        let (member, own) = (admin.member.clone(), Arc::clone(&admin.edges));
-        let listing = Box::pin(async move { list_edges(&member, &*own).await });
-        let all = admin.edge_list.get(MAX_REPORT_AGE, listing).await?;
+        let all = self.site.admin()?.all_edges().await?;
         // A member without a name has never started.
         let silent = all
             .unreachable

@@ -139,8 +139,7 @@ impl Service {
         caller: &Caller,
         key: &ServiceKey,
     ) -> Result<&Admin, ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         user.require(key, Discover)?;
         Ok(admin)
     }

@@ -84,8 +84,7 @@ impl Service {
         caller: &Caller,
         filter: &ServiceFilter,
     ) -> Result<ServiceListing, ServiceError> {
-        self.admit_anyone(caller)?;
-        let (admin, user) = self.admit_operator(caller)?;
+        let (admin, user) = self.admit_at_member(caller)?;
         let scope = match &*filter.namespace {
             ALL_NAMESPACES => None,
             namespace => Some(ServiceKey::new(namespace, "any")?),

@@ -29,9 +29,8 @@ impl Service {
         caller: &Caller,
         _: v1::ListLinksRequest,
     ) -> Result<v1::LinkList, ServiceError> {
-        let member = self.admit_anyone(caller)?.clone();
-        let (admin, user) = self.admit_operator(caller)?;
-        self.catch_up().await;
+        let (admin, user) = self.admit_caught_up(caller).await?;
+        let member = admin.member.clone();
         let catalog = member.catalog();
         let Some(region) = links::region(&catalog) else {
             return Ok(v1::LinkList::default());

@@ -36,7 +36,7 @@ impl Service {
         caller: &Caller,
         request: v1::ApplyPolicyRequest,
     ) -> Result<v1::PolicyChanges, ServiceError> {
-        let (admin, user) = self.admit_policies(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         // The text of a user without any right is not parsed.
         user.admit_listing(ALL_NAMESPACES)?;
         let only = request
@@ -65,7 +65,7 @@ impl Service {
         caller: &Caller,
         request: v1::DeletePolicyRequest,
     ) -> Result<v1::PolicyChanges, ServiceError> {
-        let (admin, user) = self.admit_policies(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let edit = Edit {
             scope: policies::scope_of(request.service.as_ref())?,
             source: None,
@@ -85,7 +85,7 @@ impl Service {
         caller: &Caller,
         request: v1::RollbackPolicyRequest,
     ) -> Result<v1::PolicyChanges, ServiceError> {
-        let (admin, user) = self.admit_policies(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let scope = policies::scope_of(request.service.as_ref())?;
         let (scopes, revision) = (vec![scope.clone()], request.to_revision);
         let edits =
@@ -101,21 +101,13 @@ impl Service {
         .await
     }
 
-    /// Admits any user, and waits briefly for the newest policies and rights. The operation checks each scope.
-    async fn admit_policies(&self, caller: &Caller) -> Result<(&Admin, User), ServiceError> {
-        self.admit_anyone(caller)?;
-        let admitted = self.admit_operator(caller)?;
-        self.catch_up().await;
-        Ok(admitted)
-    }
-
     /// Admits a user who may discover all services of a scope.
     async fn admit_policy_reader(
         &self,
         caller: &Caller,
         key: Option<&v1::ServiceKey>,
     ) -> Result<(&Admin, User, Scope), ServiceError> {
-        let (admin, user) = self.admit_policies(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let scope = policies::scope_of(key)?;
         require_discover(&user, &scope)?;
         Ok((admin, user, scope))

@@ -65,7 +65,7 @@ impl Service {
         request: v1::ListPoliciesRequest,
         search: String,
     ) -> Result<v1::ListPoliciesResponse, ServiceError> {
-        let (admin, user) = self.admit_policies(caller).await?;
+        let (admin, user) = self.admit_caught_up(caller).await?;
         let mut page = v1::ListPoliciesResponse {
             filtered: user.admit_listing(&request.namespace)?,
             ..Default::default()
