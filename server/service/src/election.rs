@@ -2,8 +2,8 @@
 
 use futures::stream::{self, StreamExt};
 use quorate_auth::Access;
+use quorate_proto::etcdserverpb::Compare;
 use quorate_proto::etcdserverpb::compare::{CompareTarget, TargetUnion};
-use quorate_proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest, request_op};
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::v3electionpb::{
@@ -16,6 +16,7 @@ use quorate_server_node::member::Member;
 use super::key_events::KeyEvents;
 use super::wait_queue::{delete, equals, first_in, may_access, prefix, within};
 use super::{Caller, Responses, Service};
+use crate::wait_queue::{only_if, put};
 
 impl Service {
     /// Answers when elected. A caller that goes away meanwhile gives its candidacy up.
@@ -46,24 +47,8 @@ impl Service {
         self.admit_anyone(caller)?;
         let ProclaimRequest { leader, value } = request;
         let leader = leader.ok_or_else(missing_leader)?;
-        let put = RequestOp {
-            request: Some(request_op::Request::RequestPut(PutRequest {
-                key: leader.key.clone(),
-                value,
-                lease: leader.lease,
-                ..PutRequest::default()
-            })),
-        };
-        let said = self
-            .txn(
-                caller,
-                TxnRequest {
-                    compare: vec![still(&leader)],
-                    success: vec![put],
-                    failure: Vec::new(),
-                },
-            )
-            .await?;
+        let put = put(leader.key.clone(), value, leader.lease);
+        let said = self.txn(caller, only_if(still(&leader), put)).await?;
         if !said.succeeded {
             return Err(ServiceError::failed_precondition("election: not leader"));
         }
@@ -118,19 +103,9 @@ impl Service {
     ) -> Result<ResignResponse, ServiceError> {
         self.admit_anyone(caller)?;
         let leader = request.leader.ok_or_else(missing_leader)?;
-        let resigned = self
-            .txn(
-                caller,
-                TxnRequest {
-                    compare: vec![still(&leader)],
-                    success: vec![delete(leader.key)],
-                    failure: Vec::new(),
-                },
-            )
-            .await?;
-        Ok(ResignResponse {
-            header: resigned.header,
-        })
+        let resign = only_if(still(&leader), delete(leader.key));
+        let header = self.txn(caller, resign).await?.header;
+        Ok(ResignResponse { header })
     }
 }
 

@@ -13,7 +13,6 @@ use quorate_proto::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse,
 };
-use quorate_proto::log::LeaseRevoke;
 use quorate_proto::mvccpb::event::EventType;
 use quorate_proto::mvccpb::{Event, KeyValue};
 use quorate_server_base::service_error::{ServiceError, denied};
@@ -62,7 +61,9 @@ impl Service {
     ) -> Result<(Ticket, ResponseHeader), ServiceError> {
         let is_allowed = may_access(name, &[Access::Read, Access::Write]);
         let (member, identity) = self.admit_keys(caller, &is_allowed).await?;
-        let ticket = Ticket::take(member, identity.clone(), name, lease, value).await?;
+        let entering = enter(member.clone(), identity.clone(), prefix(name), lease, value);
+        // A proposal can't be taken back. If nobody waits for the ticket any more, it is dropped when it is there.
+        let ticket = member.carry_through(entering).await?;
         if ticket.place.is_first {
             let header = ticket.place.header;
             return Ok((ticket, header));
@@ -90,22 +91,6 @@ pub(super) fn may_access(
 }
 
 impl Ticket {
-    /// Takes a place in the queue of `name`, or the one its lease has already.
-    ///
-    /// Safe to drop at any moment: a place taken for nobody is given up.
-    async fn take(
-        member: &Member,
-        identity: Identity,
-        name: &[u8],
-        lease: i64,
-        value: Vec<u8>,
-    ) -> Result<Self, ServiceError> {
-        // A proposal can't be taken back. If nobody waits for the ticket any more, it is dropped when it is there.
-        member
-            .carry_through(enter(member.clone(), identity, prefix(name), lease, value))
-            .await
-    }
-
     /// Waits until no ticket is before this one. The header is that of the last read.
     async fn wait_for_turn(&self) -> Result<ResponseHeader, ServiceError> {
         loop {
@@ -168,19 +153,14 @@ impl Drop for Ticket {
         // As the server: the user may have lost the right to delete its own ticket.
         self.member.spawn_chore(async move {
             let given_up = if own_lease {
-                let id = lease;
-                member.lease_revoke(Actor::Server, LeaseRevoke { id }).await.map(drop)
+                member.revoke_own_lease(lease).await
             } else {
                 let unchanged = equals(
                     &place.key,
                     CompareTarget::Mod,
                     TargetUnion::ModRevision(place.written),
                 );
-                let delete = TxnRequest {
-                    compare: vec![unchanged],
-                    success: vec![delete(place.key)],
-                    failure: Vec::new(),
-                };
+                let delete = only_if(unchanged, delete(place.key));
                 member.txn(Actor::Server, delete).await.map(drop)
             };
             if let Err(status) = given_up {
@@ -207,43 +187,23 @@ async fn enter(
         lease
     };
     let key = [&prefix[..], ticket_name(lease).as_bytes()].concat();
-    let put = RequestOp {
-        request: Some(Request::RequestPut(PutRequest {
-            key: key.clone(),
-            value,
-            lease,
-            ..PutRequest::default()
-        })),
-    };
+    let put = put(key.clone(), value, lease);
     let own = range(RangeRequest {
         key: key.clone(),
         ..RangeRequest::default()
     });
     // Put in both branches: a second call with this lease takes the ticket over from the first.
-    let response = member
-        .txn_within_limits(
-            identity.actor(),
-            TxnRequest {
-                compare: vec![equals(
-                    &key,
-                    CompareTarget::Create,
-                    TargetUnion::CreateRevision(0),
-                )],
-                success: vec![put.clone(), own.clone(), range(first_in(prefix.clone()))],
-                failure: vec![put, own, range(first_in(prefix.clone()))],
-            },
-        )
-        .await;
+    let is_new = equals(&key, CompareTarget::Create, TargetUnion::CreateRevision(0));
+    let txn = TxnRequest {
+        compare: vec![is_new],
+        success: vec![put.clone(), own.clone(), range(first_in(prefix.clone()))],
+        failure: vec![put, own, range(first_in(prefix.clone()))],
+    };
+    let response = member.txn_within_limits(identity.actor(), txn).await;
     if own_lease && response.is_err() {
         let member_for_chore = member.clone();
         // If this fails too, the lease expires.
-        member.spawn_chore(async move {
-            drop(
-                member_for_chore
-                    .lease_revoke(Actor::Server, LeaseRevoke { id: lease })
-                    .await,
-            )
-        });
+        member.spawn_chore(async move { drop(member_for_chore.revoke_own_lease(lease).await) });
     }
     let response = response?;
     let (own, first) = (kv_of(&response, 1), kv_of(&response, 2));
@@ -314,6 +274,26 @@ pub(super) fn equals(key: &[u8], target: CompareTarget, value: TargetUnion) -> C
         key: key.to_vec(),
         range_end: Vec::new(),
         target_union: Some(value),
+    }
+}
+
+/// A transaction that runs one operation if the comparison holds.
+pub(super) fn only_if(compare: Compare, operation: RequestOp) -> TxnRequest {
+    TxnRequest {
+        compare: vec![compare],
+        success: vec![operation],
+        failure: Vec::new(),
+    }
+}
+
+pub(super) fn put(key: Vec<u8>, value: Vec<u8>, lease: i64) -> RequestOp {
+    RequestOp {
+        request: Some(Request::RequestPut(PutRequest {
+            key,
+            value,
+            lease,
+            ..PutRequest::default()
+        })),
     }
 }
 

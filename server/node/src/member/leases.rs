@@ -6,6 +6,8 @@
 
 use std::time::Duration;
 
+use quorate_auth::Actor;
+use quorate_proto::log::LeaseRevoke;
 use quorate_proto::mvccpb::KeyValue;
 use quorate_proto::v1::{
     LeaseRenewAnswer, LeaseRenewRequest, LeaseTimeLeftAnswer, LeaseTimeLeftRequest, LockHolder,
@@ -51,6 +53,12 @@ impl Member {
             },
         )
         .await
+    }
+
+    /// Revokes a lease as the server, without a check of rights.
+    pub async fn revoke_own_lease(&self, id: i64) -> Result<(), ServiceError> {
+        let revoked = self.lease_revoke(Actor::Server, LeaseRevoke { id });
+        revoked.await.map(drop)
     }
 
     /// What is known of a lease; `None` if there is no such lease. Its keys are copied only `with_keys`.

@@ -1,6 +1,6 @@
 //! Sessions. Only its owner and root can renew or destroy one, and only with the right to write the keys that it holds.
 
-use quorate_auth::{Actor, AuthError, Rights};
+use quorate_auth::{AuthError, Rights};
 use quorate_proto::log::{ConsulSession, ConsulSessionId, LeaseRevoke};
 use quorate_server_base::blocking::away;
 use quorate_server_base::service_error::{ServiceError, denied};
@@ -116,12 +116,7 @@ impl Trusted {
     }
 
     pub async fn end_consul_session(&self, id: ConsulSessionId) -> Result<(), ServiceError> {
-        let revoke = LeaseRevoke { id: id.lease };
-        self.site
-            .member()?
-            .lease_revoke(Actor::Server, revoke)
-            .await
-            .map(drop)
+        self.site.member()?.revoke_own_lease(id.lease).await
     }
 }
 
