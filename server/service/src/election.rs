@@ -86,12 +86,8 @@ impl Service {
             prefix: prefix(&request.name),
             waits_for: WaitsFor::AnyAnswer,
         };
-        let leaders = stream::unfold(Some(observer), |observer| async {
-            let mut observer = observer?;
-            match observer.next().await {
-                Ok(leader) => Some((Ok(leader), Some(observer))),
-                Err(status) => Some((Err(status), None)),
-            }
+        let leaders = stream::try_unfold(observer, |mut observer| async move {
+            Ok(Some((observer.next().await?, observer)))
         });
         Ok(caller.while_served(member, lost, leaders.boxed()).boxed())
     }

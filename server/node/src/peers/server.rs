@@ -174,12 +174,9 @@ impl Peer for PeerDoor {
             state,
             _answering: AbortOnDropHandle::new(answering),
         };
-        let messages = stream::unfold(Some(messages), |messages| async {
-            let mut messages = messages?;
-            match messages.next().await? {
-                Ok(message) => Some((Ok(message), Some(messages))),
-                Err(status) => Some((Err(status), None)),
-            }
+        let messages = stream::try_unfold(messages, |mut messages| async move {
+            let message = messages.next().await.transpose()?;
+            Ok(message.map(|message| (message, messages)))
         });
         Ok(Response::new(messages.boxed()))
     }
@@ -222,10 +219,7 @@ impl Messages {
             answers = self.answers.take() => answers,
             ended = self.state.wait_for(|state| state.ended.is_some()) => {
                 let ended = ended.ok().and_then(|state| state.ended.clone());
-                return match ended {
-                    Some(Err(status)) => Some(Err(status)),
-                    Some(Ok(())) | None => None,
-                };
+                return ended?.err().map(Err);
             }
         };
         let state = self.state.borrow();

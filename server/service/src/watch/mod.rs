@@ -52,13 +52,8 @@ impl Service {
             member: member.clone(),
         };
         // Only asked for more when the client has room: a slow one holds up nobody.
-        let relay = Some(Box::new(relay));
-        let responses = stream::unfold(relay, |relay| async {
-            let mut relay = relay?;
-            match relay.next().await {
-                Ok(response) => Some((Ok(response), Some(relay))),
-                Err(status) => Some((Err(status), None)),
-            }
+        let responses = stream::try_unfold(Box::new(relay), |mut relay| async move {
+            Ok(Some((relay.next().await?, relay)))
         });
         Ok(responses.boxed())
     }
