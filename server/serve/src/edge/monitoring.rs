@@ -7,14 +7,11 @@ use std::time::{Duration, Instant};
 use axum::Router;
 use axum::routing::get;
 use http::StatusCode;
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
 use quorate_server_api::caller::Calling;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_base::edge_json::{self, EdgeState};
 use quorate_server_edge::node::{Directory, EdgeNode};
 use quorate_server_node::auth::Auth;
-use quorate_server_node::edge::Edge;
 use quorate_server_node::quotas;
 use quorate_server_service::User;
 use tokio_util::sync::CancellationToken;
@@ -63,14 +60,27 @@ pub(super) fn router(
     ];
     let (auth, upstream) = (node.auth.clone(), Arc::new(node.upstream()));
     let edge = node.edge.clone();
-    let scrape = move |Calling(caller): Calling| {
-        std::future::ready(metrics::respond(Scrape {
-            common: common.clone(),
-            edge: edge.clone(),
-            user: User::of(&auth, &caller).ok(),
-            identity: identity.clone(),
-            upstream: upstream(),
-        }))
+    let scrape = move |Calling(caller): Calling| async move {
+        let (user, upstream) = (User::of(&auth, &caller).ok(), upstream());
+        metrics::respond(move |to| {
+            common.write(user.as_ref(), to)?;
+            let catalog = edge.catalog.borrow().clone();
+            let current = || quotas::current(&edge.quotas, None, &common.registry);
+            metrics::quotas::write(user.as_ref(), &catalog, current, to)?;
+            to.gauges(
+                "quorate_edge_info",
+                "Always 1; the labels identify this edge node",
+                [(identity.clone(), 1)],
+            )?;
+            write_connected(upstream.is_some(), to)?;
+            let upstream = upstream.iter();
+            to.gauges(
+                "quorate_edge_upstream_info",
+                "Always 1; the labels identify the member that this edge node is connected to",
+                upstream
+                    .map(|(id, url)| ([("member_id", format!("{id:x}")), ("url", url.clone())], 1)),
+            )
+        })
     };
     let (auth, directory) = (node.auth.clone(), Arc::clone(directory));
     probes(
@@ -95,7 +105,10 @@ pub(super) fn unjoined_router(name: &str, directory: &Arc<Directory>, since: Ins
         Arc::new(why_unready),
         Arc::new(move || Some(since.elapsed())),
     )
-    .route("/metrics", get(async || metrics::respond(Unjoined)))
+    .route(
+        "/metrics",
+        get(async || metrics::respond(|to| write_connected(false, to))),
+    )
 }
 
 type Reading<T> = Arc<dyn Fn() -> Option<T> + Send + Sync>;
@@ -127,50 +140,4 @@ fn write_connected(is_connected: bool, to: &mut Sheet<'_>) -> fmt::Result {
         "1 while this edge node is connected to a member",
         i64::from(is_connected),
     )
-}
-
-#[derive(Debug)]
-struct Unjoined;
-
-impl Collector for Unjoined {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        write_connected(false, &mut Sheet(encoder))
-    }
-}
-
-/// One request for the metrics.
-struct Scrape {
-    common: metrics::Node,
-    edge: Edge,
-    user: Option<User>,
-    identity: [(&'static str, String); 3],
-    upstream: Option<(u64, String)>,
-}
-
-impl Collector for Scrape {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut to = Sheet(encoder);
-        self.common.write(self.user.as_ref(), &mut to)?;
-        let catalog = self.edge.catalog.borrow().clone();
-        let current = || quotas::current(&self.edge.quotas, None, &self.common.registry);
-        metrics::quotas::write(self.user.as_ref(), &catalog, current, &mut to)?;
-        to.gauges(
-            "quorate_edge_info",
-            "Always 1; the labels identify this edge node",
-            [(self.identity.clone(), 1)],
-        )?;
-        write_connected(self.upstream.is_some(), &mut to)?;
-        let upstream = self.upstream.iter();
-        to.gauges(
-            "quorate_edge_upstream_info",
-            "Always 1; the labels identify the member that this edge node is connected to",
-            upstream.map(|(id, url)| ([("member_id", format!("{id:x}")), ("url", url.clone())], 1)),
-        )
-    }
-}
-
-impl fmt::Debug for Scrape {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scrape").finish_non_exhaustive()
-    }
 }

@@ -7,8 +7,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use axum::Json;
 use axum::extract::{Path, RawQuery, State};
+use axum::routing::get;
+use axum::{Json, Router};
 use http::StatusCode;
 use quorate_proto::etcdserverpb::{AlarmMember, AlarmType};
 use quorate_server_base::service_error;
@@ -80,8 +81,26 @@ fn is_learner(member: &Member) -> bool {
     members.any(|one| one.id == node.member_id && one.is_learner)
 }
 
+/// The health endpoints. `/livez` and `/readyz` run all their checks, or the one that the path names.
+pub(super) fn router() -> Router<Watched> {
+    let mut router = Router::new()
+        .route("/health", get(health))
+        .route("/readyz/registry", get(readyz_registry));
+    for (path, probes) in [("/livez", LIVENESS), ("/readyz", READINESS)] {
+        let all = move |State(watched), RawQuery(query)| async move {
+            Options::parse(query).run(&watched, probes).await
+        };
+        let one = move |State(watched), Path::<String>(name), RawQuery(query)| async move {
+            one_of(probes, &name, &watched, query).await
+        };
+        router = router.route(path, get(all));
+        router = router.route(&format!("{path}/{{check}}"), get(one));
+    }
+    router
+}
+
 /// Serves `/health` in etcd's format: `{"health":"true"}`, or `"false"` and the reason.
-pub(super) async fn health(
+async fn health(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, Json<Value>) {
@@ -115,36 +134,6 @@ fn lacks_space(alarms: &[AlarmMember], query: &str) -> bool {
     alarms.iter().any(is_on) && query.split('&').all(|part| part != "exclude=NOSPACE")
 }
 
-pub(super) async fn livez(
-    State(watched): State<Watched>,
-    RawQuery(query): RawQuery,
-) -> (StatusCode, String) {
-    Options::parse(query).run(&watched, LIVENESS).await
-}
-
-pub(super) async fn readyz(
-    State(watched): State<Watched>,
-    RawQuery(query): RawQuery,
-) -> (StatusCode, String) {
-    Options::parse(query).run(&watched, READINESS).await
-}
-
-pub(super) async fn livez_check(
-    State(watched): State<Watched>,
-    Path(name): Path<String>,
-    RawQuery(query): RawQuery,
-) -> (StatusCode, String) {
-    one_of(LIVENESS, &name, &watched, query).await
-}
-
-pub(super) async fn readyz_check(
-    State(watched): State<Watched>,
-    Path(name): Path<String>,
-    RawQuery(query): RawQuery,
-) -> (StatusCode, String) {
-    one_of(READINESS, &name, &watched, query).await
-}
-
 /// Runs only the named check, which cannot be excluded.
 async fn one_of(
     probes: &[Probe],
@@ -162,7 +151,7 @@ async fn one_of(
     options.run(watched, &[*probe]).await
 }
 
-pub(super) async fn readyz_registry(
+async fn readyz_registry(
     State(watched): State<Watched>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {

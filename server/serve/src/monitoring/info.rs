@@ -1,11 +1,13 @@
 //! etcd's descriptions of a member and its cluster, in JSON.
 
 use axum::Json;
+use axum::extract::State;
+use axum::response::IntoResponse;
 use quorate_server_base::version::ETCD_VERSION;
 use quorate_server_node::member::Member;
 use serde_json::{Value, json};
 
-pub(super) fn version(member: &Member) -> Json<Value> {
+pub(super) async fn version(State(member): State<Member>) -> Json<Value> {
     Json(json!({
         "etcdserver": ETCD_VERSION,
         "etcdcluster": member.etcd_cluster_version(),
@@ -15,7 +17,7 @@ pub(super) fn version(member: &Member) -> Json<Value> {
 }
 
 /// The members, without the fields that are empty.
-pub(super) fn members(member: &Member) -> Json<Value> {
+pub(super) async fn members(State(member): State<Member>) -> impl IntoResponse {
     let members = member.node().status().members.into_iter().map(|one| {
         let mut fields = json!({ "id": one.id, "peerURLs": one.member.peer_urls });
         if one.is_learner {
@@ -29,11 +31,15 @@ pub(super) fn members(member: &Member) -> Json<Value> {
         }
         fields
     });
-    Json(members.collect())
+    let cluster_id = format!("{:x}", member.options().cluster_id);
+    (
+        [("x-etcd-cluster-id", cluster_id)],
+        Json(Value::from_iter(members)),
+    )
 }
 
 /// Go's `expvar` page, without the Go runtime's `memstats`.
-pub(super) fn variables(member: &Member) -> Json<Value> {
+pub(super) async fn variables(State(member): State<Member>) -> Json<Value> {
     let (status, id) = (member.status(), member.options().member_id);
     // No arguments: they can hold secrets, and this page needs no login.
     let program = std::env::args_os().next().unwrap_or_default();

@@ -10,8 +10,6 @@ pub(crate) mod peer_port;
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::State;
-use axum::response::IntoResponse;
 use axum::routing::get;
 use quorate_server_api::WriteMetrics;
 use quorate_server_api::connection_limit::ConnectionLimit;
@@ -47,16 +45,13 @@ pub(crate) fn router(
     connections: Arc<ConnectionLimit>,
     front_ends: Arc<[WriteMetrics]>,
 ) -> Router {
-    Router::new()
+    health::router()
         .route("/metrics", get(metrics::metrics))
-        .route("/health", get(health::health))
-        .route("/livez", get(health::livez))
-        .route("/readyz", get(health::readyz))
-        .route("/readyz/registry", get(health::readyz_registry))
-        .route("/livez/{check}", get(health::livez_check))
-        .route("/readyz/{check}", get(health::readyz_check))
-        .route("/version", get(version))
-        .route("/debug/vars", get(variables))
+        .route("/version", get(info::version).with_state(member.clone()))
+        .route(
+            "/debug/vars",
+            get(info::variables).with_state(member.clone()),
+        )
         .with_state(Watched {
             member: member.clone(),
             auth: auth.clone(),
@@ -79,12 +74,4 @@ pub(crate) fn router(
 pub(crate) async fn not_found() -> (http::StatusCode, &'static str) {
     let text = "this port serves only /metrics, /health, /livez, /readyz, /version and /debug/vars; use the client port\n";
     (http::StatusCode::NOT_FOUND, text)
-}
-
-async fn version(State(watched): State<Watched>) -> impl IntoResponse {
-    info::version(&watched.member)
-}
-
-async fn variables(State(watched): State<Watched>) -> impl IntoResponse {
-    info::variables(&watched.member)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use http::{HeaderValue, Method, StatusCode, Version, header};
 use quorate_server_api::{BrowserPolicy, Origins};
@@ -22,22 +22,13 @@ pub(crate) fn with_http(grpc: Routes, member: &Member, host_whitelist: &[String]
     let browsers = Arc::new(BrowserPolicy::new(Origins::new([]), host_whitelist, urls));
     let [version_path, members_path] = PATHS;
     let http = Router::new()
-        .route(version_path, get(version))
-        .route(members_path, get(members))
+        .route(version_path, get(info::version))
+        .route(members_path, get(info::members))
         .with_state(member.clone());
     let routes = grpc.into_axum_router().merge(http);
     routes
         .layer(middleware::from_fn_with_state(browsers, guard))
         .into()
-}
-
-async fn version(State(member): State<Member>) -> impl IntoResponse {
-    info::version(&member)
-}
-
-async fn members(State(member): State<Member>) -> impl IntoResponse {
-    let cluster_id = format!("{:x}", member.options().cluster_id);
-    ([("x-etcd-cluster-id", cluster_id)], info::members(&member))
 }
 
 /// Keeps the RPCs from HTTP/1, in which any web page could make a browser post to them.

@@ -35,7 +35,6 @@ use quorate_server_api::connection_limit::ConnectionLimit;
 use quorate_server_api::sheet::Sheet;
 use quorate_server_node::tls::Tls;
 use quorate_server_service::User;
-use quorate_server_service::browse::survey::Figures;
 
 use super::Watched;
 
@@ -71,10 +70,12 @@ impl Node {
     }
 }
 
-/// The response with the metrics that a collector writes.
-pub(crate) fn respond(scrape: impl Collector) -> Response {
+/// The response with the metrics that a function writes.
+pub(crate) fn respond(
+    write: impl Fn(&mut Sheet<'_>) -> fmt::Result + Send + Sync + 'static,
+) -> Response {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(scrape));
+    registry.register_collector(Box::new(Scrape(write)));
     let mut text = String::new();
     match prometheus_text::encode(&mut text, &registry) {
         Ok(()) => ([(CONTENT_TYPE, prometheus_text::CONTENT_TYPE)], text).into_response(),
@@ -83,53 +84,43 @@ pub(crate) fn respond(scrape: impl Collector) -> Response {
     }
 }
 
-/// One request for a member's metrics.
-struct Scrape {
-    watched: Watched,
-    /// The scraping user; `None` for an unauthenticated request.
-    user: Option<User>,
-    replica: traffic::ReplicaState,
-    jobs: Figures,
-}
-
 pub(super) async fn metrics(State(watched): State<Watched>, Calling(caller): Calling) -> Response {
     let user = User::of(&watched.auth, &caller).ok();
     let replica = watched.replica_state().await;
     let jobs = watched.jobs(user.as_ref()).await;
-    respond(Scrape {
-        watched,
-        user,
-        replica,
-        jobs,
+    respond(move |to| {
+        cluster::build(to)?;
+        watched.identity(to)?;
+        watched.node.discovery(user.as_ref(), to)?;
+        watched.traffic(&replica, user.as_ref(), to)?;
+        watched.node.front_ends(to)?;
+        watched.consensus(to)?;
+        watched.peers(to)?;
+        watched.store(to)?;
+        watched.standby(to)?;
+        watched.quotas(user.as_ref(), to)?;
+        jobs::write(&jobs, to)?;
+        watched.backups(to)?;
+
+        process::write(to)?;
+        watched.etcd_server(to)?;
+        watched.etcd_operations(to)?;
+        watched.etcd_network(to)?;
+        watched.etcd_grpc(to)?;
+        watched.edges(to)
     })
 }
 
-impl Collector for Scrape {
-    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (watched, mut sheet) = (&self.watched, Sheet(encoder));
-        cluster::build(&mut sheet)?;
-        watched.identity(&mut sheet)?;
-        watched.node.discovery(self.user.as_ref(), &mut sheet)?;
-        watched.traffic(&self.replica, self.user.as_ref(), &mut sheet)?;
-        watched.node.front_ends(&mut sheet)?;
-        watched.consensus(&mut sheet)?;
-        watched.peers(&mut sheet)?;
-        watched.store(&mut sheet)?;
-        watched.standby(&mut sheet)?;
-        watched.quotas(self.user.as_ref(), &mut sheet)?;
-        jobs::write(&self.jobs, &mut sheet)?;
-        watched.backups(&mut sheet)?;
+/// One request for the metrics.
+struct Scrape<F>(F);
 
-        process::write(&mut sheet)?;
-        watched.etcd_server(&mut sheet)?;
-        watched.etcd_operations(&mut sheet)?;
-        watched.etcd_network(&mut sheet)?;
-        watched.etcd_grpc(&mut sheet)?;
-        watched.edges(&mut sheet)
+impl<F: Fn(&mut Sheet<'_>) -> fmt::Result + Send + Sync + 'static> Collector for Scrape<F> {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.0(&mut Sheet(encoder))
     }
 }
 
-impl fmt::Debug for Scrape {
+impl<F> fmt::Debug for Scrape<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Scrape").finish_non_exhaustive()
     }
