@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use futures::future::{BoxFuture, FutureExt, MapOk, TryFutureExt};
 use http::{Request, Response};
@@ -23,6 +22,7 @@ pub type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 type Handler = Arc<dyn Fn(Request<RequestBody>) -> Answer + Send + Sync>;
 
 type IsPath = fn(&str) -> bool;
+type Finish = fn(Response<Body>) -> Response<Body>;
 
 /// Services of gRPC by name, in front of axum's routes: those allocate for each call.
 #[derive(Clone)]
@@ -166,20 +166,11 @@ impl Router {
             router.route_client(request).await
         })
     }
-}
 
-impl Service<Request<Incoming>> for &Router {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = MapOk<Answer, fn(Response<Body>) -> Response<Body>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: Request<Incoming>) -> Self::Future {
+    /// Serves a request from a client's connection.
+    pub fn call(&self, request: Request<Incoming>) -> MapOk<Answer, Finish> {
         // A function pointer for each form, so that the future needs no allocation.
-        let finish: fn(Response<Body>) -> Response<Body> = match Form::of(&request) {
+        let finish: Finish = match Form::of(&request) {
             Form::Etcd => |response| finish(response, Form::Etcd),
             Form::SdkConfigurable => |response| finish(response, Form::SdkConfigurable),
             Form::Sdk => |response| finish(response, Form::Sdk),
@@ -190,7 +181,7 @@ impl Service<Request<Incoming>> for &Router {
         let mut names = request.headers().keys();
         let is_forwarded = names.any(|name| name.as_str() == forwarded::KEY);
         let response = match self.forwarded.as_ref().filter(|_| is_forwarded) {
-            Some(destinations) => Router::route_forwarded(Arc::clone(destinations), request),
+            Some(destinations) => Self::route_forwarded(Arc::clone(destinations), request),
             None => self.route_client(request),
         };
         response.map_ok(finish)

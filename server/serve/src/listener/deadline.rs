@@ -1,56 +1,34 @@
 //! Answers DEADLINE_EXCEEDED when the time a client gives in `grpc-timeout` is over, and drops
 //! what was being done for it. tonic would say CANCELLED, which clients take for their own doing.
 
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{Either, Map};
+use futures::future::Either;
 use http::{HeaderMap, Request, Response};
 use quorate_server_api::grpc_timeout;
 use quorate_server_base::service_error::too_late;
-use tokio::time::Timeout;
-use tokio::time::error::Elapsed;
 use tonic::body::Body;
-use tower::Service;
 
-/// A service within its callers' deadlines. They end with the answer's headers: a stream that has
+/// A call's response within its deadline. That ends with the answer's headers: a stream that has
 /// begun is the client's to end.
-#[derive(Clone, Debug)]
-pub(super) struct Deadline<S>(pub(super) S);
-
-type Answer<E> = Result<Response<Body>, E>;
-
-impl<S, B> Service<Request<B>> for Deadline<S>
-where
-    S: Service<Request<B>, Response = Response<Body>>,
-{
-    type Response = Response<Body>;
-    type Error = S::Error;
-    type Future = Either<
-        S::Future,
-        Map<Timeout<S::Future>, fn(Result<Answer<S::Error>, Elapsed>) -> Answer<S::Error>>,
-    >;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<B>) -> Self::Future {
-        // The JSON gateway keeps the deadline itself, and reports it in JSON.
-        let is_grpc = |_: &Duration| quorate_gateway::relative_path(request.uri().path()).is_none();
-        match time_given(request.headers()).filter(is_grpc) {
-            None => Either::Left(self.0.call(request)),
-            Some(time) => {
-                let answer = tokio::time::timeout(time, self.0.call(request));
-                Either::Right(answer.map(in_time::<S::Error>))
-            }
-        }
-    }
+pub(super) fn in_time<E, F: Future<Output = Result<Response<Body>, E>>>(
+    time: Option<Duration>,
+    answer: F,
+) -> impl Future<Output = F::Output> {
+    let Some(time) = time else {
+        return Either::Left(answer);
+    };
+    let late = |_| Ok(tonic::Status::from(too_late()).into_http());
+    let answer = tokio::time::timeout(time, answer);
+    Either::Right(answer.map(move |answer| answer.unwrap_or_else(late)))
 }
 
-fn in_time<E>(answer: Result<Answer<E>, Elapsed>) -> Answer<E> {
-    answer.unwrap_or_else(|Elapsed { .. }| Ok(tonic::Status::from(too_late()).into_http()))
+/// The time that a gRPC call may take.
+pub(super) fn time_for<B>(request: &Request<B>) -> Option<Duration> {
+    // The JSON gateway keeps the deadline itself, and reports it in JSON.
+    let is_grpc = |_: &Duration| quorate_gateway::relative_path(request.uri().path()).is_none();
+    time_given(request.headers()).filter(is_grpc)
 }
 
 /// The time a call may take; `None` if it does not say, or not so that it can be read.
@@ -63,32 +41,15 @@ fn time_given(headers: &HeaderMap) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
-    use std::future::Pending;
 
     use super::*;
-
-    /// Never answers.
-    struct Silent;
-
-    impl Service<Request<Body>> for Silent {
-        type Response = Response<Body>;
-        type Error = Infallible;
-        type Future = Pending<Answer<Infallible>>;
-
-        fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-            Poll::Ready(Ok(()))
-        }
-
-        fn call(&mut self, _request: Request<Body>) -> Self::Future {
-            std::future::pending()
-        }
-    }
 
     #[tokio::test]
     async fn a_call_that_takes_too_long_is_told_so() {
         let request = Request::builder().header("grpc-timeout", "5m");
         let request = request.body(Body::empty()).unwrap();
-        let answer = Deadline(Silent).call(request).await.unwrap();
+        let silent = std::future::pending::<Result<_, Infallible>>();
+        let answer = in_time(time_for(&request), silent).await.unwrap();
         let status = tonic::Status::from_header_map(answer.headers()).unwrap();
         assert_eq!(status.code(), tonic::Code::DeadlineExceeded);
         assert_eq!(status.message(), "context deadline exceeded");

@@ -14,10 +14,9 @@ use quorate_server_api::{Router, Scope};
 use quorate_server_node::executor::Executor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tower::Service as _;
 
 use super::client_threads::ClientLimits;
-use super::deadline::Deadline;
+use super::deadline::{in_time, time_for};
 use super::flood_limits::{CONNECTION_WINDOW, MAX_ERROR_RESETS, MAX_PENDING_RESETS, STREAM_WINDOW};
 use super::handshake::Accepted;
 
@@ -87,7 +86,7 @@ impl HttpServer {
             move |request: http::Request<hyper::body::Incoming>| {
                 let timer = Timer::start(Method::of(&request), Instant::now());
                 let response = match protocols.rejection(request.headers()) {
-                    None => Either::Left(Deadline(&*routes).call(request)),
+                    None => Either::Left(in_time(time_for(&request), routes.call(request))),
                     Some(rejection) => Either::Right(std::future::ready(Ok(rejection))),
                 };
                 let response = response.map_ok(move |response| timer.responded(response));
