@@ -153,9 +153,11 @@ impl BrowserPolicy {
         }
         let given = authority(uri, headers).unwrap_or_default();
         let given = printable(&String::from_utf8_lossy(given), 256);
-        Err(HttpError::misdirected(format!(
+        let why = format!(
             "this server is not known as {given:?}; use its IP address, or add the name to 'quorate serve --host-whitelist'"
-        )))
+        );
+        let error = HttpError::new(ErrorCode::PermissionDenied, why);
+        Err(error.with_status(http::StatusCode::MISDIRECTED_REQUEST))
     }
 
     fn check_site<B>(&self, request: &Request<B>) -> Result<(), HttpError> {

@@ -1,10 +1,8 @@
 //! How a refusal looks: a status for HTTP, and in JSON the stable code, what happened, and what to do next.
 
-use std::time::Duration;
-
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use http::{Method, StatusCode, header};
+use http::{StatusCode, header};
 use quorate_server_base::service_error::{ServiceError, to_error};
 use quorate_types::{Error, ErrorCode};
 use serde::Serialize;
@@ -49,30 +47,6 @@ impl HttpError {
         Self::new(ErrorCode::InvalidArgument, message)
     }
 
-    /// The path is right, and the method is not.
-    pub(super) fn wrong_method(method: &Method, path: &str) -> Self {
-        Self {
-            status: StatusCode::METHOD_NOT_ALLOWED,
-            ..Self::invalid(format!("method {method} is not allowed for {path}"))
-        }
-    }
-
-    /// More than is taken.
-    pub(super) fn too_large(most: usize) -> Self {
-        Self {
-            status: StatusCode::PAYLOAD_TOO_LARGE,
-            ..Self::invalid(format!("the request body is larger than {most} bytes"))
-        }
-    }
-
-    /// What was to come did not.
-    pub(super) fn too_slow(within: Duration) -> Self {
-        Self {
-            status: StatusCode::REQUEST_TIMEOUT,
-            ..Self::invalid(format!("the request body did not arrive within {within:?}"))
-        }
-    }
-
     /// For a route that accepts Basic authentication.
     pub fn accepting_basic(mut self) -> Self {
         self.accepts_basic = true;
@@ -83,12 +57,9 @@ impl HttpError {
         self.error.message()
     }
 
-    /// The request is addressed to a host name that is not this server's.
-    pub(super) fn misdirected(message: String) -> Self {
-        Self {
-            status: StatusCode::MISDIRECTED_REQUEST,
-            ..Self::new(ErrorCode::PermissionDenied, message)
-        }
+    /// The same error with a more specific status than its code gives.
+    pub(super) fn with_status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
     }
 
     /// The response's body.

@@ -7,6 +7,7 @@ use axum::RequestPartsExt;
 use axum::body::Bytes;
 use axum::extract::rejection::{BytesRejection, FailedToBufferBody};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
+use http::StatusCode;
 use http::request::Parts;
 use quorate_server_service::{Caller, RegistryService};
 use quorate_types::ErrorCode;
@@ -143,10 +144,14 @@ impl<const MAX: usize, S: Send + Sync> FromRequest<S> for Text<MAX> {
 
     async fn from_request(request: Request, state: &S) -> Result<Self, HttpError> {
         let body = tokio::time::timeout(BODY_WITHIN, Bytes::from_request(request, state)).await;
-        let body = body.map_err(|_| HttpError::too_slow(BODY_WITHIN))?;
+        let body = body.map_err(|_| {
+            let why = format!("the request body did not arrive within {BODY_WITHIN:?}");
+            HttpError::invalid(why).with_status(StatusCode::REQUEST_TIMEOUT)
+        })?;
         let body = body.map_err(|error| match error {
             BytesRejection::FailedToBufferBody(FailedToBufferBody::LengthLimitError(_)) => {
-                HttpError::too_large(MAX)
+                let why = format!("the request body is larger than {MAX} bytes");
+                HttpError::invalid(why).with_status(StatusCode::PAYLOAD_TOO_LARGE)
             }
             other => HttpError::invalid(other.body_text()),
         })?;

@@ -127,5 +127,7 @@ async fn check_host(
 }
 
 async fn wrong_method(request: Request) -> HttpError {
-    HttpError::wrong_method(request.method(), request.uri().path())
+    let (method, path) = (request.method(), request.uri().path());
+    HttpError::invalid(format!("method {method} is not allowed for {path}"))
+        .with_status(http::StatusCode::METHOD_NOT_ALLOWED)
 }
