@@ -30,21 +30,19 @@ pub(super) fn open(
     peers: Arc<dyn Peers>,
     thread: ConsensusThread,
 ) -> Result<(Store, Node), Failure> {
-    let directory = data_dir.store();
-    data_dir
-        .create_private_parts()
-        .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
+    let (path, directory) = (data_dir.path(), data_dir.store());
+    let io_failure = |error| failure(path, ErrorCode::Io, &error);
+    data_dir.create_private_parts().map_err(io_failure)?;
     let store_options = StoreOptions {
         max_txn_ops: options.max_txn_ops,
         most_answer_bytes: options.max_answer_bytes,
         lease_extension: 2 * options.timing.election,
         ..StoreOptions::default()
     };
-    let disk = Directory::open(&directory)
-        .map_err(|error| failure(data_dir.path(), ErrorCode::Io, &error))?;
+    let disk = Directory::open(&directory).map_err(io_failure)?;
     let store_timer = DiskTimer::default();
     let store = Store::open_on(store_timer.attach(Arc::new(disk)), store_options)
-        .map_err(|fault| store_failure(data_dir.path(), &fault))?;
+        .map_err(|fault| store_failure(path, &fault))?;
     if store.durable_applied().index == 0 {
         data_dir.require_log()?;
     }
@@ -71,11 +69,11 @@ pub(super) fn open(
     }
     if let Some(lost) = data_dir.identity().lost() {
         quorate_raft::rebuild_alone(&config, lost, &store)
-            .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+            .map_err(|fault| node_failure(path, &fault))?;
         data_dir.settle()?;
     }
     let node = Node::start(config, store.clone(), peers, thread)
-        .map_err(|fault| node_failure(data_dir.path(), &fault))?;
+        .map_err(|fault| node_failure(path, &fault))?;
     data_dir.mark_started()?;
     Ok((store, node))
 }

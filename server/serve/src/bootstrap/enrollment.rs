@@ -60,8 +60,9 @@ pub(crate) async fn enroll(
         let (mut reasons, mut may_change) = (Vec::new(), false);
         for address in &token.addresses {
             let late = Failed::Unavailable("no response".to_owned());
-            let attempt = timeout(ATTEMPT_TIMEOUT, attempt(address, token, request.clone()));
-            match attempt.await.unwrap_or(Err(late)) {
+            let attempt =
+                async { send(connect_pinned(address, token).await?, request.clone()).await };
+            match timeout(ATTEMPT_TIMEOUT, attempt).await.unwrap_or(Err(late)) {
                 Ok(response) => return Ok(response),
                 Err(Failed::Rejected(why)) => return Err(why),
                 Err(Failed::Foreign) => reasons.push(format!("{address} {FOREIGN}")),
@@ -82,15 +83,6 @@ pub(crate) async fn enroll(
     }
 }
 
-/// Enrolls at one address, if the server there has the token's CA.
-async fn attempt(
-    address: &str,
-    token: &JoinToken,
-    request: EnrollRequest,
-) -> Result<EnrollResponse, Failed> {
-    send(connect_pinned(address, token).await?, request).await
-}
-
 pub(crate) async fn connect_pinned(address: &str, token: &JoinToken) -> Result<Channel, Failed> {
     // A member's token ends with its CA.
     let successors = match token.role == JoinToken::EDGE {
@@ -107,8 +99,10 @@ pub(crate) async fn connect(address: &str, tls: &Connector) -> Result<Channel, F
     channel.map_err(Failed::Unavailable)
 }
 
-fn unavailable(status: Status) -> Failed {
-    Failed::Unavailable(status.message().to_owned())
+impl From<Status> for Failed {
+    fn from(status: Status) -> Self {
+        Self::Unavailable(status.message().to_owned())
+    }
 }
 
 /// The other side must have been verified as a member.
@@ -121,6 +115,6 @@ pub(crate) async fn send(
         Err(status) if matches!(status.code(), Code::Unauthenticated | Code::InvalidArgument) => {
             Err(Failed::Rejected(status.message().to_owned()))
         }
-        Err(status) => Err(unavailable(status)),
+        Err(status) => Err(status.into()),
     }
 }

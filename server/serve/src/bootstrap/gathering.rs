@@ -51,11 +51,7 @@ pub(super) async fn gather(
     own: &[String],
 ) -> Result<Place, String> {
     super::joining::refuse_local(&discovery.endpoints, own)?;
-    if name.contains(['=', ',']) {
-        return Err(format!(
-            "member name '{name}' cannot be used with --discovery-token; choose a --name without '=' or ','"
-        ));
-    }
+    check_name(name, "--discovery-token")?;
     let client = discovery
         .client()
         .client_name("quorate-bootstrap")
@@ -67,14 +63,26 @@ pub(super) async fn gather(
     client.close().await;
     let token = &discovery.token;
     let told = |error: String| format!("discovery with token '{token}' failed: {error}");
-    let Gathered { founders, own } = gathered.map_err(told)?;
-    match own {
-        Some(own) => InitialCluster::new(&founders, &own, token)
-            .map(Place::Founder)
-            .map_err(told),
-        None => Ok(Place::Surplus(
-            founders.into_iter().map(|founder| founder.url).collect(),
-        )),
+    gathered.and_then(|all| all.place(token)).map_err(told)
+}
+
+/// A name must fit into the line of [`line`].
+fn check_name(name: &str, flag: &str) -> Result<(), String> {
+    if name.contains(['=', ',']) {
+        return Err(format!(
+            "member name '{name}' cannot be used with {flag}; choose a --name without '=' or ','"
+        ));
+    }
+    Ok(())
+}
+
+impl Gathered {
+    fn place(self, token: &str) -> Result<Place, String> {
+        let Some(own) = self.own else {
+            let urls = self.founders.into_iter().map(|founder| founder.url);
+            return Ok(Place::Surplus(urls.collect()));
+        };
+        InitialCluster::new(&self.founders, &own, token).map(Place::Founder)
     }
 }
 

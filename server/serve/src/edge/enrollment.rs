@@ -304,11 +304,8 @@ impl Enrollment {
         directory: &Directory,
         request: EnrollRequest,
     ) -> Result<EnrollResponse, Failed> {
-        let unavailable = |status: tonic::Status| Failed::Unavailable(status.message().to_owned());
         let member = self.connect(address::bare(url)).await?;
-        let cluster = quorate_server_base::cluster_identity::describe(member.clone())
-            .await
-            .map_err(unavailable)?;
+        let cluster = quorate_server_base::cluster_identity::describe(member.clone()).await?;
         let relation = directory.relation(cluster);
         // At the start, a valid token outranks the state file.
         if relation == Relation::Unrelated
@@ -318,7 +315,7 @@ impl Enrollment {
             directory.start_over(cluster, url);
             return Ok(response);
         }
-        relation.require_same().map_err(unavailable)?;
+        relation.require_same()?;
         enrollment::send(member, request).await
     }
 

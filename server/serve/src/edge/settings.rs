@@ -19,16 +19,17 @@ pub const SHARED_FLAGS: &str = "config name zone join join-token-file tls-san ce
     max-services-per-namespace max-instances max-instances-per-service max-sessions client-threads log-format log-level";
 
 #[derive(Args, Default)]
+#[command(next_help_heading = "Cluster")]
 pub(super) struct EdgeArguments {
     /// Reject the writes that would be forwarded. Clients can still register and discover instances [default: false]
     #[arg(long, env = "QUORATE_READ_ONLY", value_name = "BOOL", num_args = 0..=1,
-          default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
+          default_missing_value = "true", hide_env_values = true)]
     pub(super) read_only: Option<bool>,
 
     /// Have the members send SDK clients to this edge node, at the addresses of --advertise-client, and balance them with
     /// the other edge nodes that have this flag [default: false]
     #[arg(long, env = "QUORATE_TAKE_CLIENTS", value_name = "BOOL", num_args = 0..=1,
-          default_missing_value = "true", help_heading = "Cluster", hide_env_values = true)]
+          default_missing_value = "true", hide_env_values = true)]
     pub(super) take_clients: Option<bool>,
 
     /// File in which to remember the cluster and the addresses of its members and standbys. With it, a restart works after
@@ -37,7 +38,6 @@ pub(super) struct EdgeArguments {
         long,
         env = "QUORATE_STATE_FILE",
         value_name = "FILE",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     pub(super) state_file: Option<PathBuf>,
@@ -48,7 +48,6 @@ pub(super) struct EdgeArguments {
         env = "QUORATE_JOIN_USER",
         value_name = "NAME",
         requires = "join_password_file",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     join_user: Option<String>,
@@ -59,7 +58,6 @@ pub(super) struct EdgeArguments {
         env = "QUORATE_JOIN_PASSWORD_FILE",
         value_name = "FILE",
         requires = "join_user",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     join_password_file: Option<PathBuf>,
@@ -69,7 +67,6 @@ pub(super) struct EdgeArguments {
         long,
         env = "QUORATE_JOIN_CA_FILE",
         value_name = "FILE",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     join_ca_file: Option<PathBuf>,
@@ -79,7 +76,6 @@ pub(super) struct EdgeArguments {
         long,
         env = "QUORATE_JOIN_CERT_FILE",
         value_name = "FILE",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     join_cert_file: Option<PathBuf>,
@@ -89,7 +85,6 @@ pub(super) struct EdgeArguments {
         long,
         env = "QUORATE_JOIN_KEY_FILE",
         value_name = "FILE",
-        help_heading = "Cluster",
         hide_env_values = true
     )]
     join_key_file: Option<PathBuf>,

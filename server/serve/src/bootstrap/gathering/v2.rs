@@ -8,12 +8,11 @@ use http::{Method, StatusCode};
 use quorate_http::{Backoff, Client, Request, Response, Route, Target, is_transient};
 use quorate_server_base::printable::printable;
 use quorate_server_config::{PeerUrl, V2Discovery};
-use quorate_server_data_dir::InitialCluster;
 use quorate_tls::Connector;
 use serde::Deserialize;
 use url::Url;
 
-use super::{Gathered, Place, decide, line, member_id, read_size};
+use super::{Gathered, Place, check_name, decide, line, member_id, read_size};
 use crate::bootstrap::joining;
 
 /// After this long, a request is sent again and a wait ends.
@@ -35,22 +34,11 @@ pub(in crate::bootstrap) async fn gather(
     if let Some(own) = own {
         let address = service.target.address.parse::<PeerUrl>().ok();
         joining::refuse_local(address.as_slice(), own)?;
-        if name.contains(['=', ',']) {
-            return Err(format!(
-                "member name '{name}' cannot be used with --discovery; choose a --name without '=' or ','"
-            ));
-        }
+        check_name(name, "--discovery")?;
     }
     let failed = |why: String| format!("discovery at {} failed: {why}", service.target.address);
-    let Gathered { founders, own } = service.complete(name, own).await.map_err(failed)?;
-    match own {
-        Some(own) => InitialCluster::new(&founders, &own, &service.path)
-            .map(Place::Founder)
-            .map_err(failed),
-        None => Ok(Place::Surplus(
-            founders.into_iter().map(|founder| founder.url).collect(),
-        )),
-    }
+    let gathered = service.complete(name, own).await.map_err(failed)?;
+    gathered.place(&service.path).map_err(failed)
 }
 
 /// A client of the token's directory.
