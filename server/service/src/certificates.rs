@@ -113,7 +113,7 @@ impl Service {
             secret_hash: sha256(&secret),
             role: request.role,
             expires: (now() + ttl).as_secs() as i64,
-            signature: Some(admin.signature()),
+            signature: Some(signature(admin.identity.actor())),
         };
         let action = match is_for_edges {
             true => format!("create join token {} for edge nodes", token.id),
@@ -343,10 +343,6 @@ impl CaAdmin<'_> {
         amend(self.member, self.identity.actor(), action, change).await
     }
 
-    fn signature(&self) -> v1::Signature {
-        signature(self.identity.actor())
-    }
-
     fn record(&self, fields: Fields) -> IssuedCertificate {
         IssuedCertificate {
             serial: fields.serial,
@@ -354,7 +350,7 @@ impl CaAdmin<'_> {
             uri: fields.uri,
             expires: fields.expires,
             revoked: false,
-            signature: Some(self.signature()),
+            signature: Some(signature(self.identity.actor())),
         }
     }
 

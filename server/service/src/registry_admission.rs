@@ -110,10 +110,8 @@ impl RegistryService {
         right: ServiceRight,
     ) -> Result<(&Registry, Sender<'_>), Error> {
         let (namespace, name) = service.map_or(("", ""), |key| (&*key.namespace, &*key.name));
-        match self
-            .auth
-            .require_service(&caller.credentials, namespace, name, right)
-        {
+        let is_allowed = |rights: &quorate_auth::Rights<'_>| rights.allows(namespace, name, right);
+        match self.auth.require(&caller.credentials, is_allowed) {
             Ok(identity) => {
                 self.throttle
                     .admit(caller, &identity, Some(or_default(namespace)))?;

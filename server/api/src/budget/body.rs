@@ -67,14 +67,8 @@ impl Drop for Chunk {
 
 /// A response body in the scope of its request.
 pub struct Metered {
-    body: tonic::body::Body,
-    scope: Scope,
-}
-
-impl Metered {
-    pub(super) fn new(body: tonic::body::Body, scope: Scope) -> Self {
-        Self { body, scope }
-    }
+    pub(super) body: tonic::body::Body,
+    pub(super) scope: Scope,
 }
 
 impl Body for Metered {

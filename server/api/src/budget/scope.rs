@@ -62,7 +62,7 @@ impl Scope {
     ) -> Result<Response<Metered>, E> {
         let mut handler = pin!(handler);
         let response = std::future::poll_fn(|context| self.poll(handler.as_mut(), context)).await?;
-        Ok(response.map(|body| Metered::new(body, self)))
+        Ok(response.map(|body| Metered { body, scope: self }))
     }
 
     /// Runs a future in this scope. It is boxed so that its state is stored once.

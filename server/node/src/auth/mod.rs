@@ -41,7 +41,7 @@ use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
-use quorate_auth::{AuthError, AuthState, External, Rights, ServiceRight};
+use quorate_auth::{AuthError, AuthState, External, Rights};
 use quorate_opaque::Opaque;
 use quorate_proto::v1::IssuerReport;
 use quorate_server_base::authority::records::Revocations;
@@ -198,16 +198,6 @@ impl Auth {
 
     pub fn require_root(&self, credentials: &Credentials) -> Result<Identity, AuthError> {
         self.require(credentials, |rights| rights.is_root())
-    }
-
-    pub fn require_service(
-        &self,
-        credentials: &Credentials,
-        namespace: &str,
-        name: &str,
-        right: ServiceRight,
-    ) -> Result<Identity, AuthError> {
-        self.require(credentials, |rights| rights.allows(namespace, name, right))
     }
 
     /// The sender, if its rights pass a check. Root passes without it.

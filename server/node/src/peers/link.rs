@@ -14,7 +14,6 @@ use quorate_proto::v1::{self, PeerRequests};
 use quorate_raft::{Member, PeerAnswer, PeerError, PeerRequest, answering};
 use quorate_server_base::dial::{is_tls_failure, readable};
 use quorate_server_base::peer_client::{CONNECT_WITHIN, client, connect};
-use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -23,7 +22,7 @@ use tonic::{Code, Status};
 
 use super::link_metrics::{LinkMetrics, RequestKind};
 use super::parts::Parts;
-use super::{Admission, Outbox, Party};
+use super::{Admission, Outbox, Party, PeerLinks};
 
 /// Pauses after attempts that failed.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(20);
@@ -56,16 +55,10 @@ struct Shared {
 }
 
 impl Link {
-    pub(super) fn start(
-        party: Party,
-        admission: Arc<Admission>,
-        to: u64,
-        member: &Member,
-        runtime: &Handle,
-    ) -> Self {
+    pub(super) fn start(links: &PeerLinks, to: u64, member: &Member) -> Self {
         let shared = Arc::new(Shared {
-            party,
-            admission,
+            party: links.party.clone(),
+            admission: Arc::clone(&links.admission),
             to,
             member: Mutex::new(member.clone()),
             outbox: Outbox::new(),
@@ -73,7 +66,7 @@ impl Link {
             is_back: Notify::new(),
             metrics: Arc::default(),
         });
-        let task = runtime.spawn(run(Arc::clone(&shared)));
+        let task = links.runtime.spawn(run(Arc::clone(&shared)));
         Self {
             shared,
             _task: AbortOnDropHandle::new(task),

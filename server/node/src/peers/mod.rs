@@ -84,10 +84,7 @@ impl Peers for PeerLinks {
         links
             .entry(id)
             .and_modify(|link| link.moved(member))
-            .or_insert_with(|| {
-                let admission = Arc::clone(&self.admission);
-                Link::start(self.party.clone(), admission, id, member, &self.runtime)
-            });
+            .or_insert_with(|| Link::start(self, id, member));
     }
 
     fn part(&self, id: u64) {

@@ -53,13 +53,8 @@ impl Tls {
         }
         tls.to_probes = Connector::new(&settings.probe)
             .context("--client-cert-file or --probe-trusted-ca-file")?;
-        check_plaintext(
-            config,
-            Side::Client,
-            &config.listen_client,
-            &settings.client,
-        )?;
-        check_plaintext(config, Side::Peer, &config.listen_peer, &settings.peer)?;
+        check_plaintext(config, Side::Client)?;
+        check_plaintext(config, Side::Peer)?;
         tls.to_standbys = to_standbys(config).unwrap_or_else(|| tls.to_probes.clone());
         tls.admits_clients_as_members = tls.shares_a_ca() && !names_members(&settings.peer);
         if tls.admits_clients_as_members {
@@ -219,12 +214,11 @@ fn check_port(side: Side, settings: &PortTls) -> anyhow::Result<()> {
 }
 
 /// Reports TLS settings that do not cover some of a port's addresses.
-fn check_plaintext(
-    config: &Config,
-    side: Side,
-    addresses: &[ListenAddress],
-    settings: &PortTls,
-) -> anyhow::Result<()> {
+fn check_plaintext(config: &Config, side: Side) -> anyhow::Result<()> {
+    let (addresses, settings) = match side {
+        Side::Client => (&config.listen_client, &config.tls.client),
+        Side::Peer => (&config.listen_peer, &config.tls.peer),
+    };
     let (name, prefix) = (side.name(), side.flag_prefix());
     let others = [
         (settings.ca.is_some(), format!("--{prefix}trusted-ca-file")),

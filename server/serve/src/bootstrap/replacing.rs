@@ -156,11 +156,7 @@ async fn history(url: &str, known: &IdentifyResponse, old: &Identity) -> Result<
         let mut client = peer_client::client(peer_client::connect(url).await?);
         client.compare_history(request).await
     };
-    match tokio::time::timeout(HISTORY_TIMEOUT, Box::pin(call)).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err("no response".to_owned()),
-    }
+    Ok(within(HISTORY_TIMEOUT, call).await?.into_inner())
 }
 
 /// Asks the member at `url` to remove this server's earlier member.
@@ -174,15 +170,19 @@ async fn remove(url: &str, cluster_id: u64, member_id: u64) -> Result<(), String
         let mut client = peer_client::client(peer_client::connect(url).await?);
         client.remove_lost(request).await
     };
-    let response = tokio::time::timeout(REMOVAL_TIMEOUT, Box::pin(call)).await;
-    match response.unwrap_or_else(|_| Err(Status::unavailable("no response"))) {
-        Ok(_) => {
-            tracing::warn!(
-                member = format_args!("{member_id:x}"),
-                "the cluster has removed this server's old member; joining as a new one"
-            );
-            Ok(())
-        }
-        Err(status) => Err(status.message().to_owned()),
-    }
+    within(REMOVAL_TIMEOUT, call).await?;
+    tracing::warn!(
+        member = format_args!("{member_id:x}"),
+        "the cluster has removed this server's old member; joining as a new one"
+    );
+    Ok(())
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, String> {
+    let response = tokio::time::timeout(limit, Box::pin(call)).await;
+    let response = response.map_err(|_| "no response")?;
+    response.map_err(|status| status.message().to_owned())
 }

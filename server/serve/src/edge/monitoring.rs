@@ -41,10 +41,8 @@ pub(super) async fn report_health(
     directory: Arc<Directory>,
     draining: CancellationToken,
 ) {
-    grpc_health::report(reporter, draining.clone(), || {
-        !draining.is_cancelled() && why_unready(&auth, &directory).is_none()
-    })
-    .await;
+    let is_ready = || !draining.is_cancelled() && why_unready(&auth, &directory).is_none();
+    grpc_health::report(reporter, draining.clone(), is_ready).await;
 }
 
 pub(super) fn router(

@@ -29,13 +29,10 @@ impl Service {
         let member = &admin.member;
         member.require_quorum().await?;
         let by = NACOS_AUTHOR.to_owned();
-        let signature = audit::signed(
-            Some(v1::Signature {
-                by,
-                ..Default::default()
-            }),
-            &user,
-        );
+        let signature = v1::Signature {
+            by,
+            ..audit::signed(None, &user)
+        };
         let holder = Holder::new(&signature.user, service.namespace());
         let mut turn = member.catalog_turn(Some(holder)).await;
         loop {

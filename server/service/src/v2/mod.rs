@@ -146,7 +146,7 @@ impl V2Service {
             Ok((index, encoded))
         })
         .await?;
-        self.stats.count_get(found.is_ok());
+        self.stats.count(None, found.is_ok());
         let (is_dir, encoded) = found?;
         let auth = self.service.auth();
         auth.recheck(&identity, |rights| may_read(rights, name, is_dir))
@@ -177,8 +177,8 @@ impl V2Service {
             write.now_ms.saturating_add(ttl.saturating_mul(1000))
         });
         let outcome = member.write_v2(identity.actor(), write).await?;
-        self.stats
-            .count_write(action, matches!(outcome, Some(Outcome::Event(_))));
+        let has_succeeded = matches!(outcome, Some(Outcome::Event(_)));
+        self.stats.count(Some(action), has_succeeded);
         match outcome {
             Some(Outcome::Event(event)) => Ok((V2Position::of(member, index_of(&event)), event)),
             Some(Outcome::Error(error)) => Err(error.into()),

@@ -71,15 +71,8 @@ impl Stats {
         }
     }
 
-    pub(super) fn count_get(&self, succeeded: bool) {
-        self.count(None, succeeded);
-    }
-
-    pub(super) fn count_write(&self, action: V2Action, succeeded: bool) {
-        self.count(Some(action), succeeded);
-    }
-
-    fn count(&self, action: Option<V2Action>, succeeded: bool) {
+    /// Counts a write by its action, or a read if there is none.
+    pub(super) fn count(&self, action: Option<V2Action>, succeeded: bool) {
         if let Some(at) = COUNTED.iter().position(|(_, counted)| *counted == action) {
             self.requests[at][usize::from(succeeded)].fetch_add(1, Relaxed);
         }
