@@ -1,13 +1,12 @@
 //! Why a request to a member has failed, in no protocol's terms. [`status`](crate::status) converts it for gRPC.
 
-use std::fmt;
-
 use quorate_auth::AuthError;
 pub use quorate_store::EtcdError;
 use quorate_types::{Error, ErrorCode};
 
 /// The failure of a request. Code decides by its [`kind`](Self::kind) or its [`code`](Self::code), never by its message.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{}", .0.message)]
 pub struct ServiceError(pub(crate) Box<Details>);
 
 #[derive(Clone, Debug)]
@@ -121,14 +120,6 @@ impl ServiceError {
         self
     }
 }
-
-impl fmt::Display for ServiceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.message)
-    }
-}
-
-impl std::error::Error for ServiceError {}
 
 impl From<Error> for ServiceError {
     fn from(error: Error) -> Self {

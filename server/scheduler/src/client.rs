@@ -25,6 +25,7 @@ const LAG_INTERVALS: u32 = 20;
 #[derive(Clone)]
 pub struct Scheduler(Arc<Shared>);
 
+#[derive(Default)]
 struct Shared {
     state: Mutex<State>,
     /// Whether time is measured and tasks are parked.
@@ -34,6 +35,7 @@ struct Shared {
     handoffs: AtomicUsize,
 }
 
+#[derive(Default)]
 struct State {
     rounds: Rounds<Arc<Ticket>>,
     turn: Option<Turn>,
@@ -79,17 +81,7 @@ impl Scheduler {
     /// Spawns the scheduler's tasks on the current runtime.
     #[must_use]
     pub fn start() -> Self {
-        let scheduler = Self(Arc::new(Shared {
-            state: Mutex::new(State {
-                rounds: Rounds::new(),
-                turn: None,
-                turns: 0,
-                is_behind: false,
-            }),
-            is_active: AtomicBool::new(false),
-            has_parked: Notify::new(),
-            handoffs: AtomicUsize::new(0),
-        }));
+        let scheduler = Self(Arc::default());
         tokio::spawn(scheduler.clone().give_turns());
         tokio::spawn(scheduler.clone().measure_lag());
         scheduler

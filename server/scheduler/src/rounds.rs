@@ -70,8 +70,8 @@ struct Parked<T> {
     used_by_others: Duration,
 }
 
-impl<T> Rounds<T> {
-    pub(crate) fn new() -> Self {
+impl<T> Default for Rounds<T> {
+    fn default() -> Self {
         Self {
             shares: Slab::new(),
             by_sender: HashMap::new(),
@@ -79,7 +79,9 @@ impl<T> Rounds<T> {
             used: Duration::ZERO,
         }
     }
+}
 
+impl<T> Rounds<T> {
     pub(crate) fn senders(&self) -> usize {
         self.shares.len()
     }

@@ -18,7 +18,7 @@ fn user(name: &str) -> Sender {
 
 #[test]
 fn a_sender_is_heavy_only_while_it_uses_more_than_its_part() {
-    let (mut rounds, mut now) = (Rounds::<()>::new(), Instant::now());
+    let (mut rounds, mut now) = (Rounds::<()>::default(), Instant::now());
     let [light, heavy] = ["light", "heavy"].map(|name| rounds.join(user(name), now));
     for _ in 0..1_000 {
         rounds.charge(light, now, now + MS / 10);
@@ -32,7 +32,7 @@ fn a_sender_is_heavy_only_while_it_uses_more_than_its_part() {
 
 #[test]
 fn queues_take_turns_whatever_their_lengths_and_leave_nothing_behind() {
-    let (mut rounds, now) = (Rounds::new(), Instant::now());
+    let (mut rounds, now) = (Rounds::default(), Instant::now());
     let [flood, other] = ["flood", "other"].map(|name| rounds.join(user(name), now));
     (0..4).for_each(|_| rounds.park((flood, Lane::Calls), "call"));
     rounds.park((flood, Lane::Streams), "heartbeat");
@@ -54,7 +54,7 @@ fn queues_take_turns_whatever_their_lengths_and_leave_nothing_behind() {
 
 #[test]
 fn only_a_long_wait_beside_another_sender_is_overload() {
-    let (mut rounds, now) = (Rounds::new(), Instant::now());
+    let (mut rounds, now) = (Rounds::default(), Instant::now());
     let [flood, quiet] = ["flood", "quiet"].map(|name| rounds.join(user(name), now));
     let work =
         |rounds: &mut Rounds<()>| (0..110).for_each(|_| rounds.charge(flood, now, now + 10 * MS));

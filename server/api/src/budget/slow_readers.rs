@@ -17,6 +17,7 @@ const DRAIN_INTERVALS: u64 = 30;
 const STALL_INTERVALS: u32 = 15;
 
 /// A connection as the previous check saw it.
+#[derive(Default)]
 pub(super) struct Reader {
     account: Weak<Account>,
     sent: u64,
@@ -28,9 +29,7 @@ impl Reader {
     pub(super) fn new(account: &Arc<Account>) -> Self {
         Self {
             account: Arc::downgrade(account),
-            sent: 0,
-            backlog: 0,
-            stalled_intervals: 0,
+            ..Self::default()
         }
     }
 }

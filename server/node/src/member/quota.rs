@@ -1,7 +1,5 @@
 //! A member's space, for all that report or decide on it: the store against the quota, its file, and the free disk.
 
-use std::fmt;
-
 use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_server_base::quota::{DISK_RESERVE, QUOTA_ADVICE, is_near_quota};
 use quorate_store::Store;
@@ -32,9 +30,13 @@ pub struct Space {
 }
 
 /// Why there is no room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Shortage {
+    #[error("{used} bytes are in use, and --quota allows {quota}; {QUOTA_ADVICE}")]
     Quota { used: u64, quota: u64 },
+    #[error(
+        "the disk of the data directory or of its log has {free} bytes free, and {DISK_RESERVE} are needed; free some space"
+    )]
     Disk { free: u64 },
 }
 
@@ -184,21 +186,6 @@ fn has_only_tombstones(store: &Store) -> bool {
         })
     };
     store.compacted_revision() == store.revision() && count_keys().is_ok_and(|all| all.count == 0)
-}
-
-impl fmt::Display for Shortage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Quota { used, quota } => write!(
-                f,
-                "{used} bytes are in use, and --quota allows {quota}; {QUOTA_ADVICE}"
-            ),
-            Self::Disk { free } => write!(
-                f,
-                "the disk of the data directory or of its log has {free} bytes free, and {DISK_RESERVE} are needed; free some space"
-            ),
-        }
-    }
 }
 
 #[cfg(test)]
