@@ -83,11 +83,7 @@ impl Acceptor {
 
 /// The handshake messages that a proof's message covers, unless a server could have signed it.
 fn signed_by_client<'a>(proof: &'a CertificateProof, leaf: &[u8]) -> Option<&'a [u8]> {
-    let CertificateProof {
-        message,
-        transcript,
-        ..
-    } = proof;
+    let (message, transcript) = (&proof.message, &proof.transcript);
     if message.len().max(transcript.len()) > MAX_TRANSCRIPT_BYTES {
         return None;
     }

@@ -227,11 +227,9 @@ fn options(
         return Err(usage(why));
     }
     (registry.is_edge, registry.takes_referrals) = (true, takes_referrals);
-    (
-        registry.node.capacity,
-        registry.node.takes_sessions,
-        registry.warm_up,
-    ) = (0, true, None);
+    registry.node.capacity = 0;
+    registry.node.takes_sessions = true;
+    registry.warm_up = None;
     Ok(Options {
         exposure: Exposure::default(),
         directory: Arc::clone(directory),
@@ -258,13 +256,8 @@ fn serve(
     front_ends: &mut [Box<dyn FrontEnd>],
     ready_file: &ReadyFile,
 ) -> Result<Serving, Failure> {
-    let Process {
-        config,
-        listeners,
-        connections,
-        ..
-    } = process;
-    let directory = &process.options.directory;
+    let (config, listeners) = (&process.config, &process.listeners);
+    let (connections, directory) = (&process.connections, &process.options.directory);
     let browsers = BrowserPolicy::clone(&process.browsers).guarding_loopback(config, &node.auth);
     let browsers = Arc::new(browsers);
     let (stopping, addresses) = (node.edge.stopping.clone(), &listeners.addresses);

@@ -173,11 +173,9 @@ pub(super) fn restrict(config: &mut Config) -> Result<(), Failure> {
     config.tls.client.keeps_proofs = config.tls.client.cert_auth || config.secure.has_token();
     config.tls.peer = Default::default();
     // These are forwarded.
-    (
-        config.enable_v2,
-        config.enable_grpc_gateway,
-        config.enable_console,
-    ) = (false, false, false);
+    config.enable_v2 = false;
+    config.enable_grpc_gateway = false;
+    config.enable_console = false;
     if config.name == "default" {
         config.name = rustix::system::uname()
             .nodename()

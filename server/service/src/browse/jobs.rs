@@ -152,20 +152,14 @@ fn newest(
 }
 
 impl From<Run> for JobRun {
-    fn from(
-        Run {
-            scheduled_ms,
-            state,
-            record,
-        }: Run,
-    ) -> Self {
+    fn from(run: Run) -> Self {
         Self {
-            scheduled_at_ms: scheduled_ms,
-            outcome: state.name(),
-            host: record.host,
-            started_at_ms: record.started,
-            duration_ms: record.duration_ms,
-            error: record.error,
+            scheduled_at_ms: run.scheduled_ms,
+            outcome: run.state.name(),
+            host: run.record.host,
+            started_at_ms: run.record.started,
+            duration_ms: run.record.duration_ms,
+            error: run.record.error,
         }
     }
 }

@@ -135,16 +135,11 @@ impl ChosenConfig {
 
 impl ConfigWatch {
     pub fn choose(&mut self) -> Result<ChosenConfig, Error> {
-        let Subscription {
-            member,
-            user,
-            listening,
-            ..
-        } = &mut self.subscription;
+        let (user, listening) = (&self.subscription.user, &mut self.subscription.listening);
         let (_, choice) = listening.choose(&Profiles::default());
         user.require_on_document(&self.key, ReadConfig)?;
         listening.set_sent(choice.clone().ok());
-        let chosen = ChosenConfig::new(member, user, choice?);
+        let chosen = ChosenConfig::new(&self.subscription.member, user, choice?);
         chosen.inspect_err(|error| listening.set_verdict(Err(error.message().to_owned())))
     }
 

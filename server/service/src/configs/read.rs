@@ -28,10 +28,8 @@ impl Service {
         let key = require(&user, request.document.as_ref(), ReadConfig)?;
         let catalog = admin.member.catalog();
         let document = configs::existing(&catalog, &key)?;
-        let number = match (
-            request.version,
-            document.current.as_ref().or(document.draft.as_ref()),
-        ) {
+        let newest = document.current.as_ref().or(document.draft.as_ref());
+        let number = match (request.version, newest) {
             (0, Some(version)) => version.number,
             // Says why there is none.
             (0, None) => configs::Lineage::of(&catalog, &key)

@@ -41,11 +41,7 @@ impl Member {
             let target = Target::new(request.target.as_ref())?;
             let mut census =
                 member.config_listeners(&key, (&target, request.is_grouped), request.with_history);
-            let ConfigCensus {
-                listeners,
-                departures,
-                ..
-            } = &mut census;
+            let (listeners, departures) = (&mut census.listeners, &mut census.departures);
             // What is left out is the same each time, and is no rejection.
             listeners.sort_unstable_by_key(|one| (one.rejection.is_none(), one.bucket));
             departures

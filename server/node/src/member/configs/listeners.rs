@@ -213,14 +213,8 @@ impl Member {
         };
         let (mut census, now) = (ConfigCensus::default(), steady_ms());
         for (document, entry) in entries {
-            let (
-                reader,
-                State {
-                    record,
-                    sent,
-                    rejected,
-                },
-            ) = (&entry.reader, &*entry.state.lock());
+            let known = entry.state.lock();
+            let (reader, record, sent) = (&entry.reader, &known.record, &known.sent);
             // An heir may inherit the document in only one of its versions.
             if (number(sent).is_none() && document != *key)
                 || !(with_history || record.is_listed(now))
@@ -240,7 +234,8 @@ impl Member {
                 is_targeted: target.includes(record.listener(), reader.source),
                 ..record.state(with_history, now)
             };
-            state.history.get_or_insert_default().rejected_version = number(rejected).unwrap_or(0);
+            state.history.get_or_insert_default().rejected_version =
+                number(&known.rejected).unwrap_or(0);
             census
                 .departures
                 .extend((with_history && state.is_gone).then(|| state.clone()));

@@ -54,16 +54,11 @@ impl Surplus {
 
     /// Whether it has lasted for `after`, and either until a later compaction, or writes are too slow to end it.
     pub(super) fn is_lasting(self, after: Duration) -> bool {
-        let Self {
-            began,
-            last_compaction,
-            peak,
-            now,
-        } = self;
+        let (began, peak, now) = (self.began, self.peak, self.now);
         let seconds = (now.at - peak.at).as_secs_f64().max(f64::EPSILON);
         let rate = (peak.free - now.free) as f64 / seconds;
         let reused = rate * after.as_secs_f64() * PROJECTED_PERIODS;
-        last_compaction - began >= after
+        self.last_compaction - began >= after
             || (now.at - began >= after && now.has_surplus_after(reused as u64))
     }
 }

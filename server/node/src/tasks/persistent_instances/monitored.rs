@@ -43,15 +43,12 @@ pub(super) async fn keep(
                 let start = || checks::run(check, target, &shared.connector, is_auth_enabled);
                 let own = async {
                     let running = shared.probes.run(holder, &mut lane, start);
-                    Some(
-                        match Box::pin(shared.isolation.judge(registry, running)).await? {
-                            Ok(()) => Outcome::Passed,
-                            Err(error) if error.is::<Busy>() => {
-                                Outcome::Busy(probe::output(&error))
-                            }
-                            Err(error) => Outcome::Failed(probe::output(&error)),
-                        },
-                    )
+                    let result = Box::pin(shared.isolation.judge(registry, running)).await?;
+                    Some(match result {
+                        Ok(()) => Outcome::Passed,
+                        Err(error) if error.is::<Busy>() => Outcome::Busy(probe::output(&error)),
+                        Err(error) => Outcome::Failed(probe::output(&error)),
+                    })
                 };
                 let outcome = match &mut delegated {
                     Some(delegated) => Box::pin(delegated.run(holder, own)).await,
