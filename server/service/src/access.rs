@@ -15,18 +15,11 @@ impl Service {
     ) -> Result<v1::WhoAmIResponse, ServiceError> {
         let user = self.registry().user(caller)?;
         let (state, name) = (self.auth().state(), user.identity().name());
-        let roles = roles(&state, name).iter().map(|name| {
-            let role = state.role(name);
-            v1::RoleRights {
-                name: name.clone(),
-                keys: role.map_or_else(Vec::new, |role| role.keys().to_vec()),
-                services: role.map_or_else(Vec::new, |role| role.services().to_vec()),
-            }
-        });
+        let roles = roles(&state, name).iter();
         Ok(v1::WhoAmIResponse {
             auth_enabled: state.is_enabled(),
             user: name.unwrap_or_default().to_owned(),
-            roles: roles.collect(),
+            roles: roles.map(|name| role_rights(&state, name)).collect(),
             auth_revision: state.revision(),
         })
     }
@@ -118,4 +111,14 @@ impl Service {
 fn roles<'a>(state: &'a AuthState, user: Option<&str>) -> &'a [String] {
     let user = user.and_then(|name| state.user(name));
     user.map_or(&[], |user| user.roles())
+}
+
+/// The permissions of a role; none if it does not exist.
+pub(super) fn role_rights(state: &AuthState, name: &str) -> v1::RoleRights {
+    let role = state.role(name);
+    v1::RoleRights {
+        name: name.to_owned(),
+        keys: role.map_or_else(Vec::new, |role| role.keys().to_vec()),
+        services: role.map_or_else(Vec::new, |role| role.services().to_vec()),
+    }
 }

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use quorate_auth::{AuthError, AuthState, External, ROOT};
-use quorate_proto::v1::RoleRights;
 use quorate_server_base::role_json::Role;
 use quorate_server_base::service_error::{ServiceError, denied};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::is_stale;
+use crate::access::role_rights;
 use crate::{Caller, Service};
 
 /// Selects a page of names.
@@ -165,15 +165,10 @@ impl Service {
 
     pub async fn get_role(&self, caller: &Caller, name: &str) -> Result<Role, ServiceError> {
         let (state, _) = self.browse_auth(caller).await?;
-        let role = state.role(name);
-        if role.is_none() && name != ROOT {
+        if state.role(name).is_none() && name != ROOT {
             return Err(denied(AuthError::RoleNotFound));
         }
-        Ok(Role::from(&RoleRights {
-            name: name.to_owned(),
-            keys: role.map_or_else(Vec::new, |role| role.keys().to_vec()),
-            services: role.map_or_else(Vec::new, |role| role.services().to_vec()),
-        }))
+        Ok(Role::from(&role_rights(&state, name)))
     }
 
     /// The users and roles, and whether they may be out of date.
