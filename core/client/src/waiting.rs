@@ -12,13 +12,12 @@ use antidote::Mutex;
 use futures::TryFutureExt;
 use quorate_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use quorate_proto::queue::NEEDS_VERSION;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 
 use crate::client::Inner;
 use crate::driver::call::{Repeat, closed};
 use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
 use crate::driver::{leader_check, now};
-use crate::engine::backoff::Backoff;
 use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
 use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_standby};
@@ -330,7 +329,7 @@ pub(crate) fn may_pass(inner: &Inner, error: &Error) -> bool {
 }
 
 pub(crate) async fn pause(inner: &Inner, backoff: &mut Backoff) {
-    let wait = backoff.next(&mut inner.fork_rng()).min(MAX_BACKOFF);
+    let wait = backoff.jittered(inner.fork_rng().f64()).min(MAX_BACKOFF);
     tokio::time::sleep(wait).await;
 }
 

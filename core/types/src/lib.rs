@@ -10,8 +10,10 @@
 //! - [`input`]: the grammar of durations, sizes and other values that people type;
 //! - [`printable`]: untrusted text for a terminal or a log;
 //! - [`latency`]: the buckets of the latency histograms that clients report;
+//! - [`backoff`]: the pauses between attempts;
 //! - [`error`]: the one list of error codes, the same in every language.
 
+pub mod backoff;
 pub mod error;
 pub mod input;
 pub mod instance;
@@ -25,6 +27,7 @@ pub mod service;
 pub mod status;
 pub mod worker;
 
+pub use backoff::Backoff;
 pub use error::{Error, ErrorCode};
 pub use instance::{ContentHash, Instance, InstanceStatus, RemovalReason, Ttl};
 pub use list::InstanceList;

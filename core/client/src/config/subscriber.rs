@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::time::sleep;
 
 use super::cache::CacheFile;
@@ -14,7 +14,6 @@ use super::shared::Shared;
 use crate::Client;
 use crate::driver::now;
 use crate::driver::tls_outage::is_tls_failure;
-use crate::engine::backoff::Backoff;
 use crate::engine::config::{ConfigState, Position};
 use crate::error::is_denial;
 use crate::kv::{Compare, Comparison, Op, OpResult, RangeOptions, Txn};
@@ -68,7 +67,7 @@ impl Subscriber {
             if self.shared.stop.is_cancelled() {
                 return;
             }
-            let mut pause = backoff.next(&mut rng);
+            let mut pause = backoff.jittered(rng.f64());
             if error.code() != ErrorCode::ResourceExhausted {
                 pause = pause.min(MAX_PAUSE.mul_f64(0.5 + rng.f64() / 2.0));
             }

@@ -14,7 +14,7 @@ use quorate_proto::etcdserverpb::lease_client::LeaseClient;
 use quorate_proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
 };
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +26,6 @@ use super::connection::Connection;
 use super::duplex::{Duplex, Event, Inbound, Outbound, inbound, requiring_leader};
 use super::sites::Sites;
 use crate::client::Inner;
-use crate::engine::backoff::Backoff;
 use crate::engine::denied_lease::DenialSearch;
 use crate::engine::leases::{BootTime, Command, LeaseBook, Loss, MAX_PATIENCE};
 use crate::error::{Operation, Reach};

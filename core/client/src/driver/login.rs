@@ -11,7 +11,7 @@ use quorate_proto::calls::nothing_done;
 use quorate_proto::etcdserverpb::AuthenticateRequest;
 use quorate_proto::etcdserverpb::auth_client::AuthClient;
 use quorate_types::input::text;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use secrecy::{ExposeSecret, SecretString};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
@@ -89,7 +89,7 @@ impl State {
 struct Rejected {
     cause: String,
     since: Instant,
-    pause: Duration,
+    backoff: Backoff,
     retry_at: Instant,
 }
 
@@ -210,7 +210,8 @@ impl Login {
                     state.password = password;
                     state.stale.clear();
                     if let Some(rejected) = &mut state.rejected {
-                        (rejected.retry_at, rejected.pause) = (now(), Duration::ZERO);
+                        rejected.retry_at = now();
+                        rejected.backoff.reset();
                     }
                 }
             }
@@ -245,16 +246,16 @@ impl Login {
             if previous.is_none() {
                 tracing::warn!(user = self.user, "the server rejected the login");
             }
-            let pause = previous.as_ref().map_or(Duration::ZERO, |one| one.pause);
-            let pause = (pause * 2).clamp(FIRST_PAUSE, MAX_PAUSE);
+            let fresh = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
+            let mut backoff = previous.as_ref().map_or(fresh, |one| one.backoff);
             let rejected = Rejected {
                 since: previous.as_ref().map_or_else(now, |one| one.since),
                 cause: match previous {
                     Some(previous) if is_throttled => previous.cause,
                     _ => cause,
                 },
-                pause,
-                retry_at: now() + pause,
+                retry_at: now() + backoff.pause(),
+                backoff,
             };
             let mut rotation = self.rotation.lock();
             if self.file.is_some() && !matches!(*rotation, Rotation::NoLogin) {

@@ -1,7 +1,6 @@
 //! State machines: they take events and the time, and answer with commands. No I/O, no clock, no
 //! async; randomness is handed in.
 
-pub(crate) mod backoff;
 pub(crate) mod barrier;
 pub(crate) mod cluster;
 pub(crate) mod config;

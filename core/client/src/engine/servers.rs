@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::backoff::Backoff;
+use quorate_types::Backoff;
 
 /// How long a rejection counts against a server that has not been tried since.
 const REJECTION_COUNTS_FOR: Duration = Duration::from_secs(60);
@@ -195,12 +195,12 @@ impl ServerSet {
             return false;
         }
         state.use_count += 1;
-        state.quarantined_until = Some(now + state.backoff.next(&mut self.rng));
+        state.quarantined_until = Some(now + state.backoff.jittered(self.rng.f64()));
         if let Some(pause) = retry_after {
             state.asked_until = Some(now + pause);
         }
         if self.in_use().all(|server| !server.is_usable(now)) {
-            self.pause_until = Some(now + self.backoff.next(&mut self.rng));
+            self.pause_until = Some(now + self.backoff.jittered(self.rng.f64()));
             for server in &mut self.servers {
                 server.quarantined_until = None;
             }
@@ -266,7 +266,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::engine::backoff;
 
     fn set(count: usize, seed: u64) -> (ServerSet, Instant) {
         let rng = fastrand::Rng::with_seed(seed);
@@ -317,7 +316,7 @@ mod tests {
         }
         // All have failed: quarantines are lifted, and the set as a whole pauses.
         let choice = set.choose(now);
-        assert!(choice.not_before > now && choice.not_before <= now + backoff::FIRST);
+        assert!(choice.not_before > now && choice.not_before <= now + Backoff::FIRST);
         assert!(seen.contains(&choice.server.index));
     }
 
@@ -329,7 +328,7 @@ mod tests {
         let second = set.choose(now).server;
         assert_ne!(first.index, second.index);
         set.succeeded(second);
-        now += backoff::FIRST;
+        now += Backoff::FIRST;
         assert_eq!(
             set.choose(now).server,
             second,
@@ -349,13 +348,13 @@ mod tests {
             set.failed(choice.server, None, now);
             longest = longest.max(set.choose(now).not_before - now);
         }
-        assert!(longest > Duration::from_secs(10) && longest <= backoff::MAX);
+        assert!(longest > Duration::from_secs(10) && longest <= Backoff::MAX);
         let choice = set.choose(now);
         assert!(set.succeeded(choice.server), "those who wait are told");
         assert_eq!(set.choose(now).not_before, now);
         set.failed(choice.server, None, now);
         assert!(
-            set.choose(now).not_before <= now + backoff::FIRST,
+            set.choose(now).not_before <= now + Backoff::FIRST,
             "started over"
         );
     }
@@ -368,7 +367,7 @@ mod tests {
         for _ in 0..100 {
             assert!(!set.failed(used, None, now));
         }
-        assert!(set.choose(now).not_before <= now + backoff::FIRST);
+        assert!(set.choose(now).not_before <= now + Backoff::FIRST);
         assert!(
             !set.succeeded(used),
             "an answer from before the outage is not news"

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use quorate_partition::records::Set;
 use quorate_partition::{Change, Group, keys};
-use quorate_types::Error;
+use quorate_types::{Backoff, Error};
 use tokio::time::{Instant, sleep_until};
 
 use super::Partitions;
 use super::worker::Worker;
-use crate::engine::backoff::Backoff;
 use crate::kv::{
     Compare, Comparison, Op, Order, PutOptions, RangeOptions, RangeResult, SortBy, Txn,
 };

@@ -3,12 +3,11 @@
 use std::future::pending;
 
 use quorate_partition::routing::{METADATA, max_bytes};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 
 use super::Partitions;
 use super::worker::Worker;
 use crate::InstanceUpdate;
-use crate::engine::backoff::Backoff;
 use crate::notice::notice;
 
 /// Checks that the instance is valid, and that its metadata has room for any share.

@@ -11,7 +11,7 @@ use futures::stream::select_all;
 use futures::{FutureExt, StreamExt};
 use quorate_partition::records::{self, Plan};
 use quorate_partition::{Batch, Ending, Share, keys, routing};
-use quorate_types::Error;
+use quorate_types::{Backoff, Error};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -21,7 +21,6 @@ use super::tenure::{self, Tenure};
 use super::worker::Worker;
 use crate::driver::call::Repeat;
 use crate::driver::leases::{keep_renewing, revoke_quietly};
-use crate::engine::backoff::Backoff;
 use crate::engine::watches::WatchSpec;
 use crate::holding::{Grant, Supervision};
 use crate::kv::{

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_partition::records::{self, Terms, decode, encode};
 use quorate_partition::{MAX_COUNT, keys};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -12,7 +12,6 @@ use super::coordinator::coordinate;
 use super::session::{End, Session};
 use super::{DEFAULT_GRACE, KIND, Partition, Partitions, found, registration};
 use crate::driver::call::closed;
-use crate::engine::backoff::Backoff;
 use crate::error::{Operation, is_outage};
 use crate::holding::Supervision;
 use crate::identity::host_name;

@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock};
 
 use antidote::Mutex;
 use futures::future::BoxFuture;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +27,6 @@ pub use self::job::{Failure, Job, Outcome};
 pub use self::tasks::panic_message;
 pub use self::work::{Subject, Work};
 use crate::Client;
-use crate::engine::backoff::Backoff;
 pub(crate) use crate::engine::job::Recipe;
 use crate::error::is_outage;
 use crate::holding::HoldLimits;

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1::{self, session_command::Body};
-use quorate_types::{Error, ServiceKey};
+use quorate_types::{Backoff, Error, ServiceKey};
 
 use super::deadlines::Deadlines;
-use crate::engine::backoff::Backoff;
 
 /// Bounds of the report interval that a server may ask for.
 const MIN_REPORT_INTERVAL: Duration = Duration::from_millis(10);
@@ -116,7 +115,7 @@ impl Governance {
     ) {
         if let Some(backoff) = self.watches.get_mut(&service) {
             self.retries
-                .set(service.clone(), now + backoff.next(random));
+                .set(service.clone(), now + backoff.jittered(random.f64()));
         }
         self.inbox.push(News::Refusal(service, error));
     }

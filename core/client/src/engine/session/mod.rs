@@ -20,14 +20,13 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode, Selector, ServiceKey};
+use quorate_types::{Backoff, Error, ErrorCode, Selector, ServiceKey};
 
 use self::connection::{Phase, Verdict};
 use self::deadlines::Deadlines;
 use self::governance::Governance;
 use self::registrations::{Name, Notice, Registrations};
 use self::subscriptions::{ResyncCounts, Subscription, Subscriptions};
-use crate::engine::backoff::Backoff;
 
 mod calls;
 mod connection;
@@ -438,7 +437,7 @@ impl Session {
         }
         let was_live = matches!(self.phase, Phase::Live(_));
         let wait = match parting {
-            Parting::Failed if was_live && !lasted => self.flapping.next(&mut self.random),
+            Parting::Failed if was_live && !lasted => self.flapping.jittered(self.random.f64()),
             _ => Duration::ZERO,
         };
         if parting == Parting::Failed && was_live {

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
-use quorate_types::{Error, Instance, ServiceKey};
+use quorate_types::{Backoff, Error, Instance, ServiceKey};
 
 use super::deadlines::Deadlines;
-use crate::engine::backoff::Backoff;
 use crate::engine::view::{Applied, Misfit, View};
 
 /// A whole view that was asked for and did not come is asked for again after this.
@@ -241,8 +240,10 @@ impl Subscriptions {
                 }
                 subscription.refused = Some(error);
                 subscription.in_contact = false;
-                self.fetches
-                    .set(service.clone(), now + subscription.backoff.next(random));
+                self.fetches.set(
+                    service.clone(),
+                    now + subscription.backoff.jittered(random.f64()),
+                );
                 self.changed.insert(service.clone());
             }
         }
@@ -345,8 +346,10 @@ impl Subscriptions {
                 subscription.lost_thread = true;
                 // One that was just asked for is already on its way.
                 if !self.fetches.contains(service) {
-                    self.fetches
-                        .set(service.clone(), now + subscription.backoff.next(random));
+                    self.fetches.set(
+                        service.clone(),
+                        now + subscription.backoff.jittered(random.f64()),
+                    );
                 }
                 self.counts.resyncs += 1;
                 if misfit == Misfit::Hash {

@@ -13,14 +13,13 @@ use quorate_proto::queue::{MAX_CONCURRENCY, TURN_WAIT};
 use quorate_proto::v1::queue_change::Action;
 use quorate_proto::v1::queue_finish::{Result as Finished, Verb};
 use quorate_proto::v1::{QueueFinish, QueueItem, QueueOutcome, QueueRound, QueueTurnRequest};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::{Arrival, Consumer, Finish, Message, Ticket, Want};
 use crate::driver::call::Repeat;
 use crate::driver::leases::boot_time;
-use crate::engine::backoff::Backoff;
 use crate::error::{Reach, UNKNOWN_OUTCOME, is_outage};
 use crate::identity::host_name;
 use crate::lease::{Lease, grant};

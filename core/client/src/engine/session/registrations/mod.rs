@@ -17,11 +17,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey};
+use quorate_types::{
+    Backoff, Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey,
+};
 
 use super::Ticket;
 use super::deadlines::Deadlines;
-use crate::engine::backoff::Backoff;
 use crate::notice::notice;
 
 mod copying;

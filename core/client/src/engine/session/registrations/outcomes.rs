@@ -123,7 +123,7 @@ impl Registrations {
                     name.0
                 );
             }
-            let delay = entry.backoff.next(random);
+            let delay = entry.backoff.jittered(random.f64());
             self.retries.set(Arc::clone(name), now + delay);
         }
         self.answer_up_to(name, version, &Err(error.clone()));
