@@ -95,7 +95,7 @@ impl Wanted {
                 "a semaphore cannot be shared: use a limit or a shared lock, not both".to_owned()
             }
         };
-        Err(Error::new(ErrorCode::InvalidArgument, message))
+        Err(Error::invalid(message))
     }
 
     async fn is_free(&self, inner: &Arc<Inner>, sharing: Option<Sharing>) -> Result<bool, Error> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_balance::{Algorithm, BalancerConfig};
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, Instance, Selector, ServiceKey, input};
+use quorate_types::{DEFAULT_NAMESPACE, Error, Instance, Selector, ServiceKey, input};
 
 use crate::Client;
 use crate::driver::dialer::{self, Dialer};
@@ -227,8 +227,8 @@ impl Builder {
     /// Makes the client. Does not connect: see [`Client::connected`].
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] naming the option or file that is wrong;
-    /// [`ErrorCode::FailedPrecondition`] outside a tokio runtime.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) naming the option or file that is wrong;
+    /// [`ErrorCode::FailedPrecondition`](crate::ErrorCode) outside a tokio runtime.
     pub fn build(self) -> Result<Client, Error> {
         let options = self.resolve(variable)?;
         let dialer = Dialer::new(&options)?;
@@ -284,7 +284,7 @@ impl Builder {
         options.backup_endpoints = split_lists(&options.backup_endpoints);
         for (name, number) in self.balancer_settings {
             let set = options.balancer.set(&name, number?);
-            set.map_err(|error| Error::new(ErrorCode::InvalidArgument, error.to_string()))?;
+            set.map_err(|error| Error::invalid(error.to_string()))?;
         }
         options.check()?;
         options.identity = options.identity.resolve(&options.namespace, variable)?;
@@ -323,7 +323,7 @@ fn variable(name: &str) -> Option<String> {
 
 impl Options {
     fn check(&self) -> Result<(), Error> {
-        let invalid = |message: String| Err(Error::new(ErrorCode::InvalidArgument, message));
+        let invalid = |message: String| Err(Error::invalid(message));
         if self.endpoints.is_empty() {
             return invalid("the server address is empty; expected host:port".to_owned());
         }
@@ -378,6 +378,7 @@ impl Options {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ErrorCode;
 
     fn refused(builder: Builder) -> String {
         let error = builder.build().expect_err("must be refused");

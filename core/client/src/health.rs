@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, Stream, StreamExt};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -59,7 +59,7 @@ impl Registered {
     /// make one down that is up. One that is draining stays so. Servers are told of changes only.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] unless the interval is 10 ms to 1 h.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) unless the interval is 10 ms to 1 h.
     pub fn check<F>(
         &self,
         interval: Duration,
@@ -111,8 +111,7 @@ impl Registered {
 
 pub(crate) fn check_interval(interval: Duration) -> Result<(), Error> {
     if !(Duration::from_millis(10)..=Duration::from_secs(3600)).contains(&interval) {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
+        return Err(Error::invalid(
             "the health check interval must be between 10 ms and 1 h",
         ));
     }

@@ -205,10 +205,7 @@ fn whole_seconds(ttl: Duration) -> Result<i64, Error> {
     let seconds = ttl.as_secs().saturating_add(part);
     match i64::try_from(seconds) {
         Ok(seconds) if seconds > 0 => Ok(seconds),
-        _ => Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("invalid lease TTL of {seconds} s"),
-        )),
+        _ => Err(Error::invalid(format!("invalid lease TTL of {seconds} s"))),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use quorate_tls::ClientOptions;
-use quorate_types::{Error, ErrorCode, input};
+use quorate_types::{Error, input};
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::Builder;
@@ -259,7 +259,7 @@ pub(crate) fn without_line_break(text: &str) -> &str {
 }
 
 fn invalid<T>(message: &str) -> Result<T, Error> {
-    Err(Error::new(ErrorCode::InvalidArgument, message))
+    Err(Error::invalid(message))
 }
 
 #[cfg(test)]

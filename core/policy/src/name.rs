@@ -6,7 +6,7 @@
 use std::fmt;
 
 use quorate_types::service::MAX_NAME;
-use quorate_types::{DEFAULT_NAMESPACE, Error, ErrorCode, ServiceKey, input};
+use quorate_types::{DEFAULT_NAMESPACE, Error, ServiceKey, input};
 
 /// The request header in which a caller states its name.
 pub const CALLER_HEADER: &str = "quorate-caller";
@@ -24,7 +24,7 @@ pub fn qualified_name(key: &ServiceKey) -> String {
 /// Parses `namespace/name`, or a name in `namespace`.
 ///
 /// # Errors
-/// [`ErrorCode::InvalidArgument`] if either part is not a valid name.
+/// [`ErrorCode::InvalidArgument`](quorate_types::ErrorCode) if either part is not a valid name.
 pub fn parse_service(text: &str, namespace: &str) -> Result<ServiceKey, Error> {
     let (namespace, name) = parts(text, namespace)?;
     ServiceKey::new(&namespace, name)
@@ -34,7 +34,7 @@ fn parts<'a>(text: &'a str, namespace: &str) -> Result<(String, &'a str), Error>
     let text = input::trim(text);
     match text.split_once('/') {
         None => Ok((namespace.to_owned(), text)),
-        Some(("", _)) => Err(Error::new(ErrorCode::InvalidArgument, "namespace is empty")),
+        Some(("", _)) => Err(Error::invalid("namespace is empty")),
         Some((namespace, name)) => Ok((namespace.replace("%2F", "/").replace("%2f", "/"), name)),
     }
 }
@@ -72,7 +72,7 @@ impl Scope {
     /// Parses `namespace/name` or `namespace/*`. Without a `/`, the namespace is `namespace`.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] if either part is not a valid name.
+    /// [`ErrorCode::InvalidArgument`](quorate_types::ErrorCode) if either part is not a valid name.
     pub fn parse(text: &str, namespace: &str) -> Result<Self, Error> {
         let (namespace, name) = parts(text, namespace)?;
         if name == "*" {

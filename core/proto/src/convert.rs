@@ -1,17 +1,12 @@
 //! Between the wire and [`quorate_types`]: what comes in is validated here, once.
 
-use quorate_types::{Error, ErrorCode, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl};
+use quorate_types::{Error, Instance, InstanceStatus, RemovalReason, ServiceKey, Ttl};
 
 use crate::v1;
 
 /// Reads a service's name; an absent message or an invalid name is an error.
 pub fn service_key(wire: Option<&v1::ServiceKey>) -> Result<ServiceKey, Error> {
-    let wire = wire.ok_or_else(|| {
-        Error::new(
-            ErrorCode::InvalidArgument,
-            "the request has no service name",
-        )
-    })?;
+    let wire = wire.ok_or_else(|| Error::invalid("the request has no service name"))?;
     ServiceKey::new(&wire.namespace, &wire.name)
 }
 
@@ -26,13 +21,12 @@ impl From<&ServiceKey> for v1::ServiceKey {
 
 /// Reads an instance and checks its limits; an absent message is an error.
 pub fn instance(wire: Option<v1::Instance>) -> Result<Instance, Error> {
-    let wire =
-        wire.ok_or_else(|| Error::new(ErrorCode::InvalidArgument, "the request has no instance"))?;
+    let wire = wire.ok_or_else(|| Error::invalid("the request has no instance"))?;
     let weight = u16::try_from(wire.weight).map_err(|_| {
-        Error::new(
-            ErrorCode::InvalidArgument,
-            format!("weight {} exceeds the maximum of 65535", wire.weight),
-        )
+        Error::invalid(format!(
+            "weight {} exceeds the maximum of 65535",
+            wire.weight
+        ))
     })?;
     let instance = Instance {
         id: if wire.id.is_empty() {
@@ -77,10 +71,7 @@ pub fn status(wire: i32) -> Result<InstanceStatus, Error> {
         Ok(v1::InstanceStatus::Draining) => InstanceStatus::Draining,
         Ok(v1::InstanceStatus::Down) => InstanceStatus::Down,
         Err(_) => {
-            return Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!("unknown instance status {wire}"),
-            ));
+            return Err(Error::invalid(format!("unknown instance status {wire}")));
         }
     })
 }

@@ -35,7 +35,7 @@ const MAX_OPENING_SIZE: u64 = 100_000;
 fn require(holds: bool, cause: impl FnOnce() -> String) -> Result<(), Error> {
     match holds {
         true => Ok(()),
-        false => Err(Error::new(ErrorCode::InvalidArgument, cause())),
+        false => Err(Error::invalid(cause())),
     }
 }
 

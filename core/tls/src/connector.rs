@@ -113,7 +113,7 @@ impl Connector {
             (None, None) => None,
             (Some(cert), Some(key)) => Some(Arc::new(Usage::Client.load(cert, key)?)),
             _ => {
-                return Err(invalid(
+                return Err(Error::invalid(
                     "a client certificate and its key must be set together",
                 ));
             }
@@ -134,7 +134,8 @@ impl Connector {
     /// # Errors
     /// `InvalidArgument` if the text has no certificate.
     pub fn with_ca_pem(mut self, pem: &[u8]) -> Result<Self, Error> {
-        let (roots, _) = files::roots(pem).map_err(|why| invalid(format!("the CA {why}")))?;
+        let (roots, _) =
+            files::roots(pem).map_err(|why| Error::invalid(format!("the CA {why}")))?;
         self.trust = Trust::Fixed(Arc::new(roots));
         Ok(self)
     }
@@ -252,7 +253,7 @@ impl Connector {
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(self.versions)
-            .map_err(|error| invalid(error.to_string()))?
+            .map_err(|error| Error::invalid(error.to_string()))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(offer);
@@ -327,12 +328,8 @@ fn system_roots() -> Arc<Roots> {
 fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
     let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
     name.map_err(|_| {
-        invalid(format!(
+        Error::invalid(format!(
             "invalid TLS server name {host:?}: expected a DNS name or an IP address, without a port"
         ))
     })
-}
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, message)
 }

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use rustls::CertificateError;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::sign::CertifiedKey;
@@ -52,12 +52,7 @@ impl Usage {
 /// # Errors
 /// `InvalidArgument` unless the texts hold a usable certificate and its key.
 pub fn identity_from_pem(cert: &[u8], key: &[u8]) -> Result<CertifiedKey, Error> {
-    let bad = |why: &str| {
-        Error::new(
-            ErrorCode::InvalidArgument,
-            format!("the client certificate {why}"),
-        )
-    };
+    let bad = |why: &str| Error::invalid(format!("the client certificate {why}"));
     let chain = certificates(cert).map_err(bad)?;
     if let Some(defect) = Usage::Client.defect(&chain[0]) {
         return Err(bad(&defect));
@@ -218,7 +213,7 @@ pub fn read_file(kind: &str, path: &Path, max_mib: u64) -> Result<Vec<u8>, Error
     let name = path.as_os_str().as_encoded_bytes();
     if name.windows(10).any(|part| part == b"-----BEGIN") {
         let why = format!("expected the path of a {kind} file, not its contents");
-        return Err(Error::new(ErrorCode::InvalidArgument, why));
+        return Err(Error::invalid(why));
     }
     let (mut text, max_bytes) = (Vec::new(), max_mib << 20);
     let read = File::open(path).and_then(|file| file.take(max_bytes + 1).read_to_end(&mut text));
@@ -232,5 +227,5 @@ pub fn read_file(kind: &str, path: &Path, max_mib: u64) -> Result<Vec<u8>, Error
 
 fn invalid(kind: &str, path: &Path, why: impl Display) -> Error {
     let message = format!("the {kind} file {} {why}", path.display());
-    Error::new(ErrorCode::InvalidArgument, message)
+    Error::invalid(message)
 }

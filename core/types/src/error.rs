@@ -136,6 +136,12 @@ impl Error {
         }
     }
 
+    /// An error with the code [`ErrorCode::InvalidArgument`].
+    #[doc(hidden)]
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorCode::InvalidArgument, message)
+    }
+
     /// Records whether the pick that has failed saw a live view of its service.
     #[doc(hidden)]
     #[must_use]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 
 /// Longest instance id, in bytes.
 pub const MAX_ID: usize = 255;
@@ -68,7 +68,7 @@ impl Instance {
     /// Checks every limit.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] naming the field and the limit.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) naming the field and the limit.
     pub fn validate(&self) -> Result<(), Error> {
         check_text("instance id", &self.id, 1, MAX_ID)?;
         check_address(&self.address)?;
@@ -117,51 +117,40 @@ impl Instance {
 /// Checks metadata alone, as an update carries it.
 ///
 /// # Errors
-/// [`ErrorCode::InvalidArgument`] naming the limit.
+/// [`ErrorCode::InvalidArgument`](crate::ErrorCode) naming the limit.
 pub fn check_metadata(metadata: &BTreeMap<String, String>) -> Result<(), Error> {
     if metadata.len() > MAX_METADATA_ENTRIES {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!(
-                "metadata has {} entries; the maximum is {MAX_METADATA_ENTRIES}",
-                metadata.len()
-            ),
-        ));
+        return Err(Error::invalid(format!(
+            "metadata has {} entries; the maximum is {MAX_METADATA_ENTRIES}",
+            metadata.len()
+        )));
     }
     if metadata.keys().any(String::is_empty) {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            "metadata has an empty key",
-        ));
+        return Err(Error::invalid("metadata has an empty key"));
     }
     let bytes: usize = metadata.iter().map(|(k, v)| k.len() + v.len()).sum();
     if bytes > MAX_METADATA_BYTES {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("metadata has {bytes} bytes; the maximum is {MAX_METADATA_BYTES}"),
-        ));
+        return Err(Error::invalid(format!(
+            "metadata has {bytes} bytes; the maximum is {MAX_METADATA_BYTES}"
+        )));
     }
     Ok(())
 }
 
 fn check_text(what: &str, text: &str, min: usize, max: usize) -> Result<(), Error> {
     if text.len() < min {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("{what} is empty"),
-        ));
+        return Err(Error::invalid(format!("{what} is empty")));
     }
     if text.len() > max {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("{what} has {} bytes; the maximum is {max}", text.len()),
-        ));
+        return Err(Error::invalid(format!(
+            "{what} has {} bytes; the maximum is {max}",
+            text.len()
+        )));
     }
     if let Some(bad) = text.chars().find(|c| c.is_control()) {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("{what} contains the control character {bad:?}"),
-        ));
+        return Err(Error::invalid(format!(
+            "{what} contains the control character {bad:?}"
+        )));
     }
     Ok(())
 }
@@ -169,10 +158,9 @@ fn check_text(what: &str, text: &str, min: usize, max: usize) -> Result<(), Erro
 fn check_address(address: &str) -> Result<(), Error> {
     check_text("address", address, 1, MAX_ADDRESS)?;
     let wrong = |why: &str| {
-        Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("address {address:?} {why}; expected host:port"),
-        ))
+        Err(Error::invalid(format!(
+            "address {address:?} {why}; expected host:port"
+        )))
     };
     if address.contains(char::is_whitespace) || address.contains('/') {
         return wrong("has a space or a '/'");
@@ -243,10 +231,9 @@ impl FromStr for InstanceStatus {
     fn from_str(name: &str) -> Result<Self, Error> {
         let is_named = |status: &Self| crate::input::is_name(name, status.name());
         Self::ALL.into_iter().find(is_named).ok_or_else(|| {
-            Error::new(
-                ErrorCode::InvalidArgument,
-                format!("unknown status {name:?}: use up, starting, draining or down"),
-            )
+            Error::invalid(format!(
+                "unknown status {name:?}: use up, starting, draining or down"
+            ))
         })
     }
 }
@@ -314,7 +301,7 @@ impl Ttl {
     /// A TTL of so many milliseconds; 0 means [`Ttl::DEFAULT`].
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] outside 1 s to 1 h.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) outside 1 s to 1 h.
     pub fn from_millis(millis: u32) -> Result<Self, Error> {
         match millis {
             0 => Ok(Self::DEFAULT),
@@ -325,15 +312,14 @@ impl Ttl {
     /// A TTL of this length, in whole milliseconds. Unlike on the wire, 0 is too short.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] outside 1 s to 1 h.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) outside 1 s to 1 h.
     pub fn from_duration(ttl: Duration) -> Result<Self, Error> {
         let millis = ttl.as_millis();
         match u32::try_from(millis) {
             Ok(millis) if (Self::MIN.0..=Self::MAX.0).contains(&millis) => Ok(Self(millis)),
-            _ => Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!("TTL must be between 1 s and 1 h, got {millis} ms"),
-            )),
+            _ => Err(Error::invalid(format!(
+                "TTL must be between 1 s and 1 h, got {millis} ms"
+            ))),
         }
     }
 

@@ -6,7 +6,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::instance::{MAX_ID, MAX_METADATA_BYTES, MAX_METADATA_ENTRIES};
-use crate::{Error, ErrorCode, Instance};
+use crate::{Error, Instance};
 
 /// The metadata key of a copy's origin: [`REGION`] or [`BRIDGE`], and a name.
 pub const ORIGIN_METADATA: &str = "quorate.origin";
@@ -34,7 +34,7 @@ const SPARE_BYTES: usize = 64;
 /// The name of a region or a bridge, in lower case. It is a DNS label.
 ///
 /// # Errors
-/// [`ErrorCode::InvalidArgument`], which calls it `what`.
+/// [`ErrorCode::InvalidArgument`](crate::ErrorCode), which calls it `what`.
 pub fn name(what: &str, text: &str) -> Result<String, Error> {
     let name = crate::input::trim(text).to_ascii_lowercase();
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
@@ -44,7 +44,7 @@ pub fn name(what: &str, text: &str) -> Result<String, Error> {
     let why = format!(
         "invalid {what} name: use 1 to {MAX_NAME} ASCII letters, digits, '-' and '_', such as eu-west"
     );
-    Err(Error::new(ErrorCode::InvalidArgument, why))
+    Err(Error::invalid(why))
 }
 
 /// The id of the copy of the instance `id`. The end of a long one is replaced with a hash.
@@ -90,12 +90,14 @@ impl Instance {
     /// This instance as a copy from `origin`.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] if it is a copy already, or its metadata has no room for the marks.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) if it is a copy already, or its metadata has no room for the marks.
     #[doc(hidden)]
     pub fn into_copy(mut self, origin: &str) -> Result<Self, Error> {
-        let invalid = |why| Error::new(ErrorCode::InvalidArgument, why);
         if self.origin().is_some() {
-            return Err(invalid(format!("instance {} is a copy already", self.id)));
+            return Err(Error::invalid(format!(
+                "instance {} is a copy already",
+                self.id
+            )));
         }
         // The tokens of different clusters do not compare, so a remote leader must not hide a local one.
         if let Some(election) = self.metadata.get_mut(ELECTION_METADATA) {
@@ -107,7 +109,7 @@ impl Instance {
         if self.metadata.len() + SPARE_ENTRIES > MAX_METADATA_ENTRIES
             || bytes + SPARE_BYTES > MAX_METADATA_BYTES
         {
-            return Err(invalid(format!(
+            return Err(Error::invalid(format!(
                 "the metadata of instance {} has no room for the marks of a copy; shorten it",
                 self.id
             )));

@@ -1,6 +1,6 @@
 //! The names of queues, barriers and scheduled jobs, and where they keep state of their own.
 
-use crate::{Error, ErrorCode};
+use crate::Error;
 
 /// The directory, beside a recipe's name, of the keys that etcd's Go recipes must not see.
 const STATE_DIRECTORY: &str = "__quorate";
@@ -26,7 +26,7 @@ pub fn check_name(kind: &str, name: &str) -> Result<(), Error> {
     } else {
         return Ok(());
     };
-    Err(Error::new(ErrorCode::InvalidArgument, message))
+    Err(Error::invalid(message))
 }
 
 /// The prefix of a checked name's state. It does not start with the name, which Go's recipes read as

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::str::FromStr;
 
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 
 /// Longest selector, in bytes.
 const LONGEST: usize = 1024;
@@ -71,10 +71,9 @@ impl FromStr for Selector {
 
     fn from_str(text: &str) -> Result<Self, Error> {
         if text.len() > LONGEST {
-            return Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!("selector is longer than {LONGEST} bytes"),
-            ));
+            return Err(Error::invalid(format!(
+                "selector is longer than {LONGEST} bytes"
+            )));
         }
         let mut selector = Self::default();
         for term in text
@@ -82,12 +81,7 @@ impl FromStr for Selector {
             .map(str::trim)
             .filter(|term| !term.is_empty())
         {
-            let wrong = |why| {
-                Error::new(
-                    ErrorCode::InvalidArgument,
-                    format!("selector {term:?}: {why}"),
-                )
-            };
+            let wrong = |why| Error::invalid(format!("selector {term:?}: {why}"));
             let unknown = || wrong("expected zone=, version=, metadata.KEY=, subset= or consumer=");
             let (name, value) = term.split_once('=').ok_or_else(unknown)?;
             let is_repeated = match name.trim_end().to_ascii_lowercase().as_str() {

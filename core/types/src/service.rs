@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 
 /// How many slots the available plane is divided into. Fixed: it is part of every node's routing.
 pub const SLOTS: u16 = 1024;
@@ -40,7 +40,7 @@ impl ServiceKey {
     /// Checks and joins the two; an empty namespace means [`DEFAULT_NAMESPACE`].
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] with what is wrong.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) with what is wrong.
     pub fn new(namespace: &str, name: &str) -> Result<Self, Error> {
         let namespace = if namespace.is_empty() {
             DEFAULT_NAMESPACE
@@ -100,12 +100,7 @@ impl fmt::Display for ServiceKey {
 
 /// `stem` is the part of the name that must start with a letter.
 fn check_name(what: &str, name: &str, stem: &str) -> Result<(), Error> {
-    let invalid = |why: String| {
-        Err(Error::new(
-            ErrorCode::InvalidArgument,
-            format!("{what} {why}"),
-        ))
-    };
+    let invalid = |why: String| Err(Error::invalid(format!("{what} {why}")));
     if name.is_empty() {
         return invalid("is empty".to_owned());
     }

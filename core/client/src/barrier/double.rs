@@ -75,7 +75,7 @@ impl DoubleBarrier {
             let message = format!(
                 "{KIND} {name:?}: the count must be from 1 to {MAX_PARTICIPANTS}, not {count}"
             );
-            return Err(Error::new(ErrorCode::InvalidArgument, message));
+            return Err(Error::invalid(message));
         }
         let mode = Mode::Continue.within(self.wait.timeout);
         let failure = &format!("no round of {count} participants has started with this one");

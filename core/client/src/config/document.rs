@@ -61,7 +61,7 @@ impl Document {
             let why = format!(
                 "after a document's name, '?' names its profiles, as in {key}?profiles=prod,eu"
             );
-            Error::new(ErrorCode::InvalidArgument, why)
+            Error::invalid(why)
         })?;
         let names = list
             .split(',')

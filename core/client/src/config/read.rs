@@ -12,8 +12,7 @@ const PAGE_KEYS: u32 = 128;
 /// The prefix of a configuration's keys. It ends with `/`, so that `app` does not include `app2`.
 pub fn directory(prefix: &str) -> Result<String, Error> {
     if prefix.is_empty() {
-        return Err(Error::new(
-            ErrorCode::InvalidArgument,
+        return Err(Error::invalid(
             "the configuration's prefix is empty; give one such as \"shop/config\"",
         ));
     }

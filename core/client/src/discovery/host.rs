@@ -63,16 +63,13 @@ impl ServiceHandle {
             .filter_map(|name| self.client.session.find(name))
             .filter(|found| !found.published().instances.is_empty());
         match (matches.next(), matches.next()) {
-            (Some(one), Some(other)) => Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!(
-                    "host {} is ambiguous: URLs ignore letter case, and the services {} and \
+            (Some(one), Some(other)) => Err(Error::invalid(format!(
+                "host {} is ambiguous: URLs ignore letter case, and the services {} and \
                      {} both have instances; rename one, or pick from it by name",
-                    service.key.name(),
-                    one.key.name(),
-                    other.key.name()
-                ),
-            )),
+                service.key.name(),
+                one.key.name(),
+                other.key.name()
+            ))),
             (found, _) => Ok(found),
         }
     }

@@ -44,7 +44,7 @@ impl Dialer {
         if endpoints.clone().any(|one| one.contains('@')) {
             let message =
                 "a server address contains a user or password; set them as options instead";
-            return Err(Error::new(ErrorCode::InvalidArgument, message));
+            return Err(Error::invalid(message));
         }
         let has_https = endpoints.any(|one| split(one).0);
         let tls = options.tls.clone();
@@ -55,7 +55,7 @@ impl Dialer {
                 let header = login::header(input::trim(token.expose_secret()));
                 Identity::Token(header.ok_or_else(|| {
                     let message = "the token has a line break or another control character";
-                    Error::new(ErrorCode::InvalidArgument, message)
+                    Error::invalid(message)
                 })?)
             }
             Authentication::Password(user, password) => {

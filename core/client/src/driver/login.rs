@@ -301,7 +301,7 @@ pub(super) fn header(token: &str) -> Option<HeaderValue> {
 fn read_password(file: &Path) -> Result<SecretString, Error> {
     let invalid = |why: &dyn std::fmt::Display| {
         let message = format!("cannot use the password file {}: {why}", file.display());
-        Error::new(ErrorCode::InvalidArgument, message)
+        Error::invalid(message)
     };
     let source = std::fs::File::open(file).map_err(|error| invalid(&error))?;
     match text::secret(source).map_err(|why| invalid(&why))? {

@@ -14,7 +14,7 @@ use futures::future::select_ok;
 use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
@@ -103,7 +103,7 @@ impl Servers {
     /// Reads the addresses; does not connect.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] naming the address.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) naming the address.
     pub(crate) fn new(
         endpoints: &[String],
         options: &Options,
@@ -476,10 +476,9 @@ fn find(servers: &[Server], addresses: &[String]) -> Option<usize> {
 impl Server {
     fn new(address: &str, options: &Dialling) -> Result<Self, Error> {
         let invalid = |why: &str| {
-            Error::new(
-                ErrorCode::InvalidArgument,
-                format!("server address {address:?} {why}; expected host:port"),
-            )
+            Error::invalid(format!(
+                "server address {address:?} {why}; expected host:port"
+            ))
         };
         let (is_https, authority) = dialer::split(address);
         let uses_tls = options.dialer.uses_tls();

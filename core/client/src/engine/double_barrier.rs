@@ -68,7 +68,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     quorate_types::recipe::check_name("double barrier", name)?;
     if name.split('/').skip(1).any(|segment| segment == "waiters") {
         let message = format!("double barrier {name:?}: the segment \"waiters\" is reserved");
-        return Err(Error::new(ErrorCode::InvalidArgument, message));
+        return Err(Error::invalid(message));
     }
     Ok(())
 }

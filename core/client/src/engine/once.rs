@@ -53,7 +53,7 @@ impl Occurrence {
             let message = format!(
                 "job {name:?}: the scheduled time is not between the years 1970 and 9999; check its unit"
             );
-            return Err(Error::new(ErrorCode::InvalidArgument, message));
+            return Err(Error::invalid(message));
         };
         Ok(Self {
             name: name.to_owned(),

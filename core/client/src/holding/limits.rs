@@ -90,7 +90,7 @@ impl HoldLimits {
     pub(crate) fn start(&self) -> Result<Supervision, Error> {
         if self.max_hold == Some(Duration::ZERO) {
             let message = "the longest hold must not be zero; leave it out for no limit";
-            return Err(Error::new(ErrorCode::InvalidArgument, message));
+            return Err(Error::invalid(message));
         }
         let mut health = None;
         if let Some((interval, checker)) = self.check.clone() {

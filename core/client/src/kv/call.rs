@@ -4,7 +4,7 @@ use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use std::sync::Arc;
 
 use super::txn::delete_request;
@@ -19,9 +19,9 @@ impl Client {
     /// Writes a key.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] for an empty key, or if it is too large;
-    /// [`ErrorCode::ResourceExhausted`] if the store is full; [`ErrorCode::Unavailable`] and
-    /// [`ErrorCode::Timeout`], after which the write may still have taken effect if the message says so.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an empty key, or if it is too large;
+    /// [`ErrorCode::ResourceExhausted`](crate::ErrorCode) if the store is full; [`ErrorCode::Unavailable`](crate::ErrorCode) and
+    /// [`ErrorCode::Timeout`](crate::ErrorCode), after which the write may still have taken effect if the message says so.
     pub async fn put(
         &self,
         key: impl Into<Vec<u8>>,
@@ -33,7 +33,7 @@ impl Client {
     /// Writes a key, with a lease or asking for the previous version.
     ///
     /// # Errors
-    /// As [`Client::put`]; [`ErrorCode::NotFound`] if the lease is not there.
+    /// As [`Client::put`]; [`ErrorCode::NotFound`](crate::ErrorCode) if the lease is not there.
     pub async fn put_with(
         &self,
         key: impl Into<Vec<u8>>,
@@ -47,8 +47,8 @@ impl Client {
     /// Reads a key; `None` if it is not there.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] for an empty key; [`ErrorCode::Unavailable`],
-    /// [`ErrorCode::Timeout`].
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an empty key; [`ErrorCode::Unavailable`](crate::ErrorCode),
+    /// [`ErrorCode::Timeout`](crate::ErrorCode).
     pub async fn get(&self, key: impl Into<Vec<u8>>) -> Result<Option<KeyValue>, Error> {
         let result = self.range(RangeOptions::key(key)).await?;
         Ok(result.kvs.into_iter().next())
@@ -57,7 +57,7 @@ impl Client {
     /// Reads a range of keys.
     ///
     /// # Errors
-    /// As [`Client::get`]; [`ErrorCode::OutOfRange`] if the revision asked for is compacted away or
+    /// As [`Client::get`]; [`ErrorCode::OutOfRange`](crate::ErrorCode) if the revision asked for is compacted away or
     /// in the future.
     pub async fn range(&self, options: RangeOptions) -> Result<RangeResult, Error> {
         range(&self.inner.calls, &options.into_wire()?).await
@@ -100,16 +100,15 @@ impl Client {
     }
 
     /// Forgets all versions older than `revision`: reads and watches before it become
-    /// [`ErrorCode::OutOfRange`].
+    /// [`ErrorCode::OutOfRange`](crate::ErrorCode).
     ///
     /// # Errors
-    /// [`ErrorCode::OutOfRange`] if that is done already or the revision is in the future.
+    /// [`ErrorCode::OutOfRange`](crate::ErrorCode) if that is done already or the revision is in the future.
     pub async fn compact(&self, revision: i64) -> Result<(), Error> {
         if revision <= 0 {
-            return Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!("cannot compact to revision {revision}: revisions start at 1"),
-            ));
+            return Err(Error::invalid(format!(
+                "cannot compact to revision {revision}: revisions start at 1"
+            )));
         }
         let request = CompactionRequest {
             revision,

@@ -21,7 +21,7 @@ pub use txn::{Compare, Comparison, Op, OpResult, Txn, TxnResult};
 pub(crate) use call::{range, txn_call};
 pub(crate) use range::prefix_end;
 
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 /// Revisions and counts on the wire are signed; the server sends none below zero.
 pub(crate) fn unsigned(number: i64) -> u64 {
@@ -30,7 +30,7 @@ pub(crate) fn unsigned(number: i64) -> u64 {
 
 pub(crate) fn check_key(key: &[u8]) -> Result<(), Error> {
     if key.is_empty() {
-        return Err(Error::new(ErrorCode::InvalidArgument, "the key is empty"));
+        return Err(Error::invalid("the key is empty"));
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use super::{Comparison, SortBy};
 
@@ -31,7 +31,7 @@ impl FromStr for SortBy {
     /// Reads `key`, `version`, `create_revision`, `mod_revision` or `value`.
     fn from_str(name: &str) -> Result<Self, Error> {
         find(&Self::NAMED, name).ok_or_else(|| {
-            invalid(format!(
+            Error::invalid(format!(
                 "cannot sort by {name:?}: use key, version, create_revision, mod_revision or value"
             ))
         })
@@ -43,8 +43,9 @@ impl FromStr for Comparison {
 
     /// Reads `==`, `!=`, `>` or `<`.
     fn from_str(symbol: &str) -> Result<Self, Error> {
-        find(&Self::NAMED, symbol)
-            .ok_or_else(|| invalid(format!("unknown comparison {symbol:?}: use ==, !=, > or <")))
+        find(&Self::NAMED, symbol).ok_or_else(|| {
+            Error::invalid(format!("unknown comparison {symbol:?}: use ==, !=, > or <"))
+        })
     }
 }
 
@@ -55,13 +56,10 @@ fn find<T: Copy>(named: &[(T, &str)], name: &str) -> Option<T> {
     found.map(|(value, _)| *value)
 }
 
-fn invalid(message: String) -> Error {
-    Error::new(ErrorCode::InvalidArgument, message)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ErrorCode;
 
     #[test]
     fn names_are_read_and_others_refused() {

@@ -2,7 +2,7 @@
 
 use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::{RangeRequest, RangeResponse};
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use super::{KeyValue, unsigned};
 
@@ -93,13 +93,13 @@ impl RangeOptions {
     /// which one may be left out. For those who take these as options.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] for none of them, or for a prefix and another.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for none of them, or for a prefix and another.
     pub fn select(
         prefix: Option<Vec<u8>>,
         start: Option<Vec<u8>>,
         end: Option<Vec<u8>>,
     ) -> Result<Self, Error> {
-        let invalid = |message| Err(Error::new(ErrorCode::InvalidArgument, message));
+        let invalid = |message| Err(Error::invalid(message));
         match (prefix, start, end) {
             (Some(prefix), None, None) => Ok(Self::prefix(prefix)),
             (None, Some(start), None) => Ok(Self::from(start)),
@@ -168,14 +168,11 @@ impl RangeOptions {
         super::check_key(&self.wire.key)?;
         let end = &self.wire.range_end;
         if !end.is_empty() && end != TO_THE_END && *end <= self.wire.key {
-            return Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!(
-                    "the range from \"{}\" to \"{}\" is empty",
-                    self.wire.key.escape_ascii(),
-                    end.escape_ascii()
-                ),
-            ));
+            return Err(Error::invalid(format!(
+                "the range from \"{}\" to \"{}\" is empty",
+                self.wire.key.escape_ascii(),
+                end.escape_ascii()
+            )));
         }
         Ok(self.wire)
     }
@@ -211,6 +208,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::ErrorCode;
 
     #[test]
     fn prefixes_end_where_etcd_says() {

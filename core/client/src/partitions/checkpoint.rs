@@ -1,7 +1,7 @@
 //! The write of a checkpoint, which never goes back.
 
 use quorate_partition::keys;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use super::{Partitions, found};
 use crate::kv::{Compare, Comparison, Op, OpResult, Txn, TxnResult};
@@ -81,5 +81,5 @@ pub(super) fn check_size(checkpoint: &[u8]) -> Result<(), Error> {
         "the checkpoint has {} bytes, and the maximum is {MAX_CHECKPOINT_BYTES}; store larger state with a fenced write",
         checkpoint.len()
     );
-    Err(Error::new(ErrorCode::InvalidArgument, message))
+    Err(Error::invalid(message))
 }

@@ -8,7 +8,7 @@ use quorate_proto::v1::{
     GetQueueRequest, ListQueueItemsRequest, ListQueuesRequest, QueueControl, QueueSettings,
     QueueSummary,
 };
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 
 use super::remote::{Queues, read};
 use super::{Item, Queue};
@@ -80,10 +80,9 @@ impl std::str::FromStr for ItemState {
             "claimed" => Ok(Self::Claimed),
             "delayed" => Ok(Self::Delayed),
             "dead" => Ok(Self::Dead),
-            _ => Err(Error::new(
-                ErrorCode::InvalidArgument,
-                format!("invalid state {name:?}; use ready, claimed, delayed or dead"),
-            )),
+            _ => Err(Error::invalid(format!(
+                "invalid state {name:?}; use ready, claimed, delayed or dead"
+            ))),
         }
     }
 }
@@ -158,7 +157,7 @@ impl Queue {
     /// Opens a conditional queue, whatever its conditions. It stays open until [`Queue::reset`].
     ///
     /// # Errors
-    /// [`ErrorCode::FailedPrecondition`] if no condition is stated or stored; otherwise as [`Queue::put`].
+    /// [`ErrorCode::FailedPrecondition`](crate::ErrorCode) if no condition is stated or stored; otherwise as [`Queue::put`].
     pub async fn release(&self) -> Result<(), Error> {
         self.control(Verb::Open, "").await.map(drop)
     }
@@ -192,7 +191,7 @@ impl Queue {
     /// Counts items and waiting consumers.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] for an invalid name; `Unavailable`, `Timeout`.
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an invalid name; `Unavailable`, `Timeout`.
     pub async fn status(&self) -> Result<QueueStatus, Error> {
         self.check()?;
         let request = GetQueueRequest {
@@ -210,7 +209,7 @@ impl Queue {
     /// The first `limit` items in a state: delayed ones by their time, and others in the queue's order.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] unless `limit` is from 1 to 1000; otherwise as [`Queue::status`].
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) unless `limit` is from 1 to 1000; otherwise as [`Queue::status`].
     pub async fn items(&self, state: ItemState, limit: usize) -> Result<Vec<Item>, Error> {
         self.check()?;
         check_limit(limit).map_err(|error| self.remote.error(error.code(), error.message()))?;
@@ -255,7 +254,7 @@ impl Queue {
     /// has the item.
     ///
     /// # Errors
-    /// [`ErrorCode::FailedPrecondition`] if it is claimed; otherwise as [`Queue::status`].
+    /// [`ErrorCode::FailedPrecondition`](crate::ErrorCode) if it is claimed; otherwise as [`Queue::status`].
     pub async fn retry(&self, id: &str) -> Result<bool, Error> {
         Ok(self.control(Verb::Retry, id).await? > 0)
     }

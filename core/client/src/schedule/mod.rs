@@ -19,7 +19,7 @@ use std::ops::Deref;
 use std::time::{Duration, SystemTime};
 
 use quorate_timetable::Timetable;
-use quorate_types::{Error, ErrorCode};
+use quorate_types::Error;
 use tokio_util::sync::CancellationToken;
 
 #[doc(hidden)]
@@ -117,7 +117,8 @@ impl Schedule {
     /// It is dropped if it outlasts a [limit](Self::limits) by a TTL.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`] for an invalid name, schedule or zone; `Closed` once the client is closed;
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode) for an invalid name, schedule or zone;
+    /// `Closed` once the client is closed;
     /// `Unauthenticated`, `PermissionDenied`.
     pub async fn run<E: Display>(
         &self,
@@ -134,7 +135,7 @@ impl Schedule {
     /// For the bindings: fails as [`Schedule::run`] would for its arguments.
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`].
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode).
     #[doc(hidden)]
     pub fn check(&self) -> Result<(), Error> {
         self.parse().map(drop)
@@ -142,12 +143,7 @@ impl Schedule {
 
     fn parse(&self) -> Result<(Occurrence, Timetable), Error> {
         let job = Occurrence::new(&self.name, SystemTime::UNIX_EPOCH)?;
-        let invalid = |cause| {
-            Error::new(
-                ErrorCode::InvalidArgument,
-                format!("job {:?}: {cause}", self.name),
-            )
-        };
+        let invalid = |cause| Error::invalid(format!("job {:?}: {cause}", self.name));
         if self.ttl.is_zero() {
             return Err(invalid("the TTL must not be zero".to_owned()));
         }
@@ -160,7 +156,7 @@ impl Schedule {
     /// For the bindings: the loop of [`Schedule::run`].
     ///
     /// # Errors
-    /// [`ErrorCode::InvalidArgument`].
+    /// [`ErrorCode::InvalidArgument`](crate::ErrorCode).
     #[doc(hidden)]
     pub fn runner<G: Guard + From<ScheduledRun>>(&self) -> Result<Runner<G>, Error> {
         let (job, timetable) = self.parse()?;

@@ -12,7 +12,7 @@ pub mod text;
 
 pub use quantity::{count, duration, fraction, percent, size};
 
-use crate::error::{Error, ErrorCode};
+use crate::error::Error;
 
 /// Removes what editors, shells and `.env` files leave around a value: whitespace, a byte order mark and quotes.
 #[must_use]
@@ -29,7 +29,7 @@ pub fn boolean(text: &str) -> Result<bool, Error> {
     match trim(text).to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" | "1" => Ok(true),
         "false" | "f" | "no" | "n" | "off" | "0" => Ok(false),
-        _ => Err(invalid("expected true or false")),
+        _ => Err(Error::invalid("expected true or false")),
     }
 }
 
@@ -75,8 +75,4 @@ pub fn named<T>(
         let shown: String = text.chars().take(64).collect();
         Error::new(error.code(), format!("invalid {name} {shown:?}: {error}"))
     })
-}
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorCode::InvalidArgument, message)
 }

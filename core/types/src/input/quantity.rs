@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{invalid, trim};
+use super::trim;
 use crate::error::Error;
 
 /// Nanoseconds in a second.
@@ -18,7 +18,7 @@ const MAX_EXACT_FLOAT: f64 = 9_007_199_254_740_992.0;
 /// If the text is malformed, ambiguous, negative or too large.
 pub fn duration(text: &str, default_unit: Option<Duration>) -> Result<Duration, Error> {
     let expected = || {
-        invalid(
+        Error::invalid(
             "expected a duration such as 250ms, 1.5s or 1m30s; the units are ms, s, m, h, d and w",
         )
     };
@@ -30,7 +30,7 @@ pub fn duration(text: &str, default_unit: Option<Duration>) -> Result<Duration, 
             Some(unit) => {
                 Duration::try_from_secs_f64(number * unit.as_secs_f64()).map_err(|_| too_large())
             }
-            None => Err(invalid(format!(
+            None => Err(Error::invalid(format!(
                 "the unit is missing; write {number}s for seconds or {number}ms for milliseconds"
             ))),
         };
@@ -50,7 +50,7 @@ pub fn duration(text: &str, default_unit: Option<Duration>) -> Result<Duration, 
             "d" | "day" | "days" => 86_400 * SECOND,
             "w" | "week" | "weeks" => 604_800 * SECOND,
             "" if after.is_empty() => {
-                return Err(invalid(format!(
+                return Err(Error::invalid(format!(
                     "the last number, {number}, has no unit; write a duration such as 1h30m"
                 )));
             }
@@ -73,7 +73,7 @@ pub fn duration(text: &str, default_unit: Option<Duration>) -> Result<Duration, 
 /// If the text is malformed, negative or too large, or ambiguous like `8G`, which is decimal in Kubernetes and binary in
 /// Docker.
 pub fn size(text: &str) -> Result<u64, Error> {
-    let expected = || invalid("expected a size such as 4096, 512MiB, 8Gi or 1.5GB");
+    let expected = || Error::invalid("expected a size such as 4096, 512MiB, 8Gi or 1.5GB");
     if let Ok(bytes) = count(text) {
         return Ok(bytes);
     }
@@ -93,7 +93,7 @@ pub fn size(text: &str) -> Result<u64, Error> {
         "i" | "ib" => 1024,
         "" => {
             let size = format!("{number}{}", prefix.to_ascii_uppercase());
-            return Err(invalid(format!(
+            return Err(Error::invalid(format!(
                 "the unit is ambiguous; write {size}iB for powers of 1024 or {size}B for powers of 1000"
             )));
         }
@@ -108,7 +108,7 @@ pub fn size(text: &str) -> Result<u64, Error> {
 /// # Errors
 /// If the text is malformed, negative, fractional or too large for `T`, or ambiguous like `1.000`.
 pub fn count<T: TryFrom<u64>>(text: &str) -> Result<T, Error> {
-    let expected = || invalid("expected a non-negative whole number without a unit");
+    let expected = || Error::invalid("expected a non-negative whole number without a unit");
     let groups: Vec<&str> = trim(text).split(['_', ',']).collect();
     let is_grouped = groups[1..].iter().all(|group| group.len() == 3);
     if !is_grouped || groups[0].is_empty() {
@@ -119,7 +119,7 @@ pub fn count<T: TryFrom<u64>>(text: &str) -> Result<T, Error> {
         matches!(whole.parse(), Ok(1..=999u16)) && rest.len() == 3 && rest.parse::<u16>().is_ok()
     };
     if digits.split_once('.').is_some_and(is_thousands) {
-        return Err(invalid(
+        return Err(Error::invalid(
             "the '.' is ambiguous; write a whole number without a thousands separator",
         ));
     }
@@ -136,7 +136,7 @@ pub fn count<T: TryFrom<u64>>(text: &str) -> Result<T, Error> {
             let mut limits = [32, 48, 56].into_iter().map(|shift| u64::MAX >> shift);
             let is_narrow = T::try_from(1 << 32).is_err();
             match limits.find(|&limit| is_narrow && T::try_from(limit).is_ok()) {
-                Some(max) => invalid(format!("expected a whole number from 0 to {max}")),
+                Some(max) => Error::invalid(format!("expected a whole number from 0 to {max}")),
                 None => too_large(),
             }
         })
@@ -150,14 +150,14 @@ pub fn percent(text: &str) -> Result<u8, Error> {
     let text = trim(text);
     let is_fraction = |number: f64| number > 0.0 && number <= 1.0;
     if text.contains('.') && text.parse().is_ok_and(is_fraction) {
-        return Err(invalid(
+        return Err(Error::invalid(
             "a fraction is ambiguous here; write a percentage such as 15%",
         ));
     }
     count::<u8>(text.strip_suffix('%').unwrap_or(text))
         .ok()
         .filter(|&number| number <= 100)
-        .ok_or_else(|| invalid("expected a whole percentage from 0% to 100%, such as 15%"))
+        .ok_or_else(|| Error::invalid("expected a whole percentage from 0% to 100%, such as 15%"))
 }
 
 /// Parses a non-negative number, where `15%` is 0.15.
@@ -176,23 +176,23 @@ pub fn fraction(text: &str) -> Result<f64, Error> {
         .filter(|number: &f64| number.is_finite());
     number
         .map(|number| number / divisor)
-        .ok_or_else(|| invalid("expected a number such as 0.5, or a percentage such as 50%"))
+        .ok_or_else(|| Error::invalid("expected a number such as 0.5, or a percentage such as 50%"))
 }
 
 /// Lower case, without a plus sign and digit separators.
 fn normalize(text: &str) -> Result<String, Error> {
     let text = trim(text);
     if text.starts_with('-') && text.parse::<f64>() != Ok(0.0) {
-        return Err(invalid("the value must not be negative"));
+        return Err(Error::invalid("the value must not be negative"));
     }
     if text.contains(',') {
-        return Err(invalid(
+        return Err(Error::invalid(
             "the ',' is ambiguous; write decimals with a '.', and no thousands separator",
         ));
     }
     let unsigned = text.strip_prefix('+').unwrap_or(text);
     if unsigned.starts_with(['+', '_']) || text.starts_with("+-") {
-        return Err(invalid("expected a number"));
+        return Err(Error::invalid("expected a number"));
     }
     Ok(unsigned.replace('_', "").to_lowercase())
 }
@@ -221,5 +221,5 @@ fn scale(number: &str, unit: u128) -> Option<u128> {
 }
 
 fn too_large() -> Error {
-    invalid("the value is too large")
+    Error::invalid("the value is too large")
 }
