@@ -8,7 +8,7 @@ use quorate_types::{Error, ErrorCode};
 use crate::client::Inner;
 use crate::engine::shared_ticket::{MAX_LIMIT, SharedTicket, Sharing, Step};
 use crate::engine::ticket::{oldest, prefix_of};
-use crate::holding::{DEFAULT_TTL, HoldLimits, Holding};
+use crate::holding::Holding;
 use crate::kv::range;
 use crate::waiting::{Turn, Wait, event, patient_txn, take_turn};
 use crate::watch::{EventKind, KeyEvent};
@@ -26,16 +26,10 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
-    pub(crate) fn new(kind: &'static str, name: String) -> Self {
+    pub(crate) fn new(wait: Wait) -> Self {
         Self {
-            wait: Wait {
-                kind,
-                name,
-                ttl: DEFAULT_TTL,
-                timeout: None,
-                limits: HoldLimits::new(),
-            },
-            held_kind: kind,
+            held_kind: wait.kind,
+            wait,
             value: Vec::new(),
             shared: false,
             limit: None,
@@ -75,7 +69,7 @@ impl Wanted {
                 Turn::Gone => Ok(None),
             }
         };
-        let (grant, (key, token)) = self.wait.with_lease(inner, attempt).await?;
+        let (grant, (key, token)) = self.wait.with_lease(inner, "not acquired", attempt).await?;
         let holding = Holding::new(inner, self.held_kind, name, grant, key, token)?;
         inner.announcer.granted(holding.fence());
         Ok(holding)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::stream::{self, BoxStream};
+use futures::stream;
 use futures::{FutureExt, Stream, StreamExt};
 use quorate_types::{Error, ErrorCode};
 
@@ -21,11 +21,11 @@ pub use crate::engine::leaders::{ELECTION_METADATA, TOKEN_METADATA};
 use crate::engine::ticket::{oldest, prefix_of, put_if_created};
 use crate::engine::watches::WatchSpec;
 use crate::fence::Fence;
-use crate::holding::{DEFAULT_TTL, HoldLimits};
+use crate::holding::HoldLimits;
 use crate::kv::{KeyValue, PutOptions, PutResult, Txn, TxnResult, prefix_end, range, txn_call};
 use crate::lock::LockGuard;
 use crate::runner::{Guard, Plan, Recipe, Runner};
-use crate::waiting::{first_range, patient_range};
+use crate::waiting::{Wait, retry_if};
 use crate::watch::{EventKind, KeyWatch, WatchBatch, watch};
 use crate::{Client, Registered, Registration};
 
@@ -37,10 +37,7 @@ const MAX_BEHIND: usize = 16;
 #[must_use]
 pub struct Election {
     client: Client,
-    name: String,
-    ttl: Duration,
-    timeout: Option<Duration>,
-    limits: HoldLimits,
+    wait: Wait,
 }
 
 /// Who leads.
@@ -70,10 +67,7 @@ impl Client {
     pub fn election(&self, name: impl Into<String>) -> Election {
         Election {
             client: self.clone(),
-            name: name.into(),
-            ttl: DEFAULT_TTL,
-            timeout: None,
-            limits: HoldLimits::new(),
+            wait: Wait::new("election", name.into()),
         }
     }
 }
@@ -82,21 +76,21 @@ impl Election {
     /// How long leadership outlives a program that vanishes. Default: 10 s; rounded up to whole
     /// seconds; the server may raise it.
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl = ttl;
+        self.wait.ttl = ttl;
         self
     }
 
     /// How long to campaign. Default: as long as it takes. Zero tries once.
     pub fn timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = Some(timeout);
+        self.wait.timeout = Some(timeout);
         self
     }
 
     /// A health check and a longest hold, which end the leadership if the program hangs. Default: none.
     pub fn limits(mut self, limits: HoldLimits) -> Self {
-        self.limits = limits;
+        self.wait.limits = limits;
         // Other users of the limits must not be cancelled with this election.
-        self.limits.stopped = self.limits.stopped.child_token();
+        self.wait.limits.stopped = self.wait.limits.stopped.child_token();
         self
     }
 
@@ -123,15 +117,15 @@ impl Election {
     #[doc(hidden)]
     #[must_use]
     pub fn runner<G: Guard + From<Leadership>>(&self, value: Vec<u8>) -> Runner<G> {
-        let mut election = self.clone().limits(self.limits.clone());
-        election.timeout = None;
+        let mut election = self.clone().limits(self.wait.limits.clone());
+        election.wait.timeout = None;
         let plan = Plan {
             client: &self.client,
             recipe: Recipe::Election,
-            name: &self.name,
+            name: &self.wait.name,
             lanes: 1,
-            limits: &self.limits,
-            stopped: election.limits.stopped.clone(),
+            limits: &self.wait.limits,
+            stopped: election.wait.limits.stopped.clone(),
         };
         Runner::new(plan, move || {
             let (election, value) = (election.clone(), value.clone());
@@ -142,7 +136,7 @@ impl Election {
     /// Ends every `run` and `campaign` of this election and its clones with [`ErrorCode::Cancelled`], also later ones.
     /// Their leader sees a loss, and no other leader starts until it has ended or resigned.
     pub fn cancel(&self) {
-        self.limits.stop();
+        self.wait.limits.stop();
     }
 
     /// Waits to become the leader, in the order of arrival; `value` is what others then see.
@@ -151,12 +145,11 @@ impl Election {
     /// # Errors
     /// As [`LockRequest::acquire`](crate::lock::LockRequest::acquire).
     pub async fn campaign(&self, value: impl Into<Vec<u8>>) -> Result<Leadership, Error> {
-        let mut wanted = Wanted::new("election", self.name.clone());
-        wanted.held_kind = "leadership of";
-        wanted.value = value.into();
-        wanted.wait.ttl = self.ttl;
-        wanted.wait.timeout = self.timeout;
-        wanted.wait.limits = self.limits.clone();
+        let wanted = Wanted {
+            held_kind: "leadership of",
+            value: value.into(),
+            ..Wanted::new(self.wait.clone())
+        };
         let holding = wanted.acquire(&self.client.inner).await?;
         let guard = LockGuard::new(holding).on_unlock(|holding| async move {
             holding.fence().deregister_all().await;
@@ -170,7 +163,7 @@ impl Election {
     /// # Errors
     /// [`ErrorCode::Unavailable`], [`ErrorCode::Timeout`], [`ErrorCode::Closed`].
     pub async fn leader(&self) -> Result<Option<Leader>, Error> {
-        let request = oldest(&prefix_of(&self.name));
+        let request = oldest(&prefix_of(&self.wait.name));
         let result = range(&self.client.inner.calls, &request).await?;
         Ok(result.kvs.into_iter().next().map(Leader::from))
     }
@@ -181,7 +174,7 @@ impl Election {
     pub fn observe(&self) -> impl Stream<Item = Result<Leader, Error>> + Send + Unpin + 'static {
         let observer = Observer {
             inner: self.client.inner.clone(),
-            prefix: prefix_of(&self.name),
+            prefix: prefix_of(&self.wait.name),
             watch: None,
             seen: 0,
             leader: None,
@@ -189,21 +182,20 @@ impl Election {
             ended: false,
             error: None,
         };
-        let leaders: BoxStream<'static, _> = stream::unfold(observer, |mut observer| async move {
+        stream::unfold(observer, |mut observer| async move {
             let next = observer.next().await?;
             Some((next, observer))
         })
-        .boxed();
-        leaders
+        .boxed()
     }
 }
 
 impl fmt::Debug for Election {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Election")
-            .field("name", &self.name)
-            .field("ttl", &self.ttl)
-            .field("timeout", &self.timeout)
+            .field("name", &self.wait.name)
+            .field("ttl", &self.wait.ttl)
+            .field("timeout", &self.wait.timeout)
             .finish_non_exhaustive()
     }
 }
@@ -223,16 +215,12 @@ struct Observer {
 
 impl Observer {
     async fn next(&mut self) -> Option<Result<Leader, Error>> {
-        let mut more = !self.ended;
-        while more {
-            more = match self.catch_up().await {
-                Ok(more) => more,
-                Err(error) => {
-                    self.ended = true;
-                    self.error = Some(error);
-                    false
-                }
-            };
+        while !self.ended {
+            match self.catch_up().await {
+                Ok(true) => {}
+                Ok(false) => break,
+                Err(error) => (self.ended, self.error) = (true, Some(error)),
+            }
         }
         match self.unread.pop_front() {
             Some(leader) => Some(Ok(leader)),
@@ -268,10 +256,7 @@ impl Observer {
             // The history is gone: look at what is, and follow from there.
             Some(Err(error)) if error.code() == ErrorCode::OutOfRange => self.watch = None,
             Some(Err(error)) => return Err(error),
-            None => {
-                self.ended = true;
-                return Ok(false);
-            }
+            None => self.ended = true,
         }
         Ok(true)
     }
@@ -295,10 +280,9 @@ impl Observer {
 
     async fn look(&mut self) -> Result<(), Error> {
         let request = oldest(&self.prefix);
-        let result = match self.seen {
-            0 => first_range(&self.inner, &request).await?,
-            _ => patient_range(&self.inner, &request).await?,
-        };
+        // Only a client that has been served waits for its certificate to be renewed.
+        let (inner, was_served) = (&self.inner, self.seen != 0);
+        let result = retry_if(true, was_served, inner, || range(&inner.calls, &request)).await?;
         self.seen = result.revision;
         match result.kvs.into_iter().next() {
             Some(kv) => self.show(kv.into()),

@@ -32,6 +32,7 @@ pub use crate::fence::Fence;
 use crate::holding::Holding;
 pub use crate::holding::{DEFAULT_TTL, HoldLimits};
 use crate::kv::{PutOptions, PutResult, Txn, TxnResult};
+use crate::waiting::Wait;
 
 /// A lock or a permit to be acquired; see [`Client::lock`] and [`Client::semaphore`].
 #[derive(Clone)]
@@ -46,7 +47,7 @@ impl Client {
     pub fn lock(&self, name: impl Into<String>) -> LockRequest {
         LockRequest {
             client: self.clone(),
-            wanted: Wanted::new("lock", name.into()),
+            wanted: Wanted::new(Wait::new("lock", name.into())),
         }
     }
 
@@ -55,7 +56,7 @@ impl Client {
     /// All holders and waiters must pass the same limit; an idle semaphore has none. A lock of the
     /// same name excludes all permits.
     pub fn semaphore(&self, name: impl Into<String>, limit: u32) -> LockRequest {
-        let mut wanted = Wanted::new("semaphore", name.into());
+        let mut wanted = Wanted::new(Wait::new("semaphore", name.into()));
         wanted.limit = Some(limit);
         LockRequest {
             client: self.clone(),

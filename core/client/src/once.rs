@@ -27,7 +27,7 @@ use crate::driver::protocol::{self, Mode};
 use crate::engine::once::{Acquisition, Occurrence, directory, is_completed};
 use crate::holding::{HoldLimits, Holding};
 use crate::identity::host_name;
-use crate::lock::{DEFAULT_TTL, LockGuard};
+use crate::lock::LockGuard;
 use crate::waiting::{Wait, patient_txn, within};
 
 /// How many of a job's latest completed times are remembered.
@@ -51,13 +51,7 @@ impl Client {
     pub fn once(&self, name: impl Into<String>, scheduled: SystemTime) -> Once {
         Once {
             client: self.clone(),
-            wait: Wait {
-                kind: KIND,
-                name: name.into(),
-                ttl: DEFAULT_TTL,
-                timeout: None,
-                limits: HoldLimits::new(),
-            },
+            wait: Wait::new(KIND, name.into()),
             scheduled,
         }
     }
@@ -123,7 +117,7 @@ impl Once {
                 Ok(Some(outcome))
             }
         };
-        let (grant, Some(token)) = self.wait.with_lease_or(inner, BUSY, attempt).await? else {
+        let (grant, Some(token)) = self.wait.with_lease(inner, BUSY, attempt).await? else {
             return Ok(None);
         };
         let key = occurrence.running().into();

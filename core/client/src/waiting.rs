@@ -20,8 +20,8 @@ use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
 use crate::driver::{leader_check, now};
 use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
-use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_standby};
-use crate::holding::{Grant, HoldLimits, Supervision};
+use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_outage, is_standby};
+use crate::holding::{DEFAULT_TTL, Grant, HoldLimits, Supervision};
 use crate::kv::{RangeResult, TxnResult, range, txn_call};
 use crate::lease::{Lease, grant};
 use crate::watch::{EventKind, KeyEvent, watch};
@@ -55,25 +55,25 @@ pub(crate) enum Turn {
 }
 
 impl Wait {
+    /// With the default TTL, and without a timeout or limits.
+    pub(crate) fn new(kind: &'static str, name: String) -> Self {
+        Self {
+            kind,
+            name,
+            ttl: DEFAULT_TTL,
+            timeout: None,
+            limits: HoldLimits::new(),
+        }
+    }
+
     pub(crate) fn waits(&self) -> bool {
         self.timeout != Some(Duration::ZERO)
     }
 
     /// Grants a lease and runs `attempt` with its id. Starts again with a new lease if that returns
     /// `None` or `NotFound`, or if the lease is lost or the health check fails. Only a success leaves a lease behind.
+    /// `failure` says what has not happened when the time is up.
     pub(crate) async fn with_lease<T, F>(
-        &self,
-        inner: &Arc<Inner>,
-        attempt: impl FnMut(i64) -> F,
-    ) -> Result<(Grant, T), Error>
-    where
-        F: Future<Output = Result<Option<T>, Error>>,
-    {
-        self.with_lease_or(inner, "not acquired", attempt).await
-    }
-
-    /// The same, with the words for what has not happened when the time is up.
-    pub(crate) async fn with_lease_or<T, F>(
         &self,
         inner: &Arc<Inner>,
         failure: &str,
@@ -95,7 +95,10 @@ impl Wait {
             }
             result = contact.within(inner, &failure, attempts) => result,
         };
-        withdraw(lease).await;
+        if let Some(lease) = lease {
+            // If it fails or takes longer, the dropped lease is revoked in the background.
+            let _ = tokio::time::timeout(WITHDRAWAL, lease.revoke()).await;
+        }
         result.map(|(lease, outcome)| (Grant { lease, supervision }, outcome))
     }
 
@@ -223,14 +226,6 @@ pub(crate) async fn within<T>(
     Err(Error::new(ErrorCode::Timeout, message))
 }
 
-/// Revokes a lease, and waits a moment for the result.
-pub(crate) async fn withdraw(lease: Option<Lease>) {
-    if let Some(lease) = lease {
-        // If it fails or takes longer, the dropped lease is revoked in the background.
-        let _ = tokio::time::timeout(WITHDRAWAL, lease.revoke()).await;
-    }
-}
-
 /// Creates the ticket `<queue>/<lease>`, and waits until it is the oldest key under `<queue>/`.
 pub(crate) async fn take_turn(
     inner: &Arc<Inner>,
@@ -278,14 +273,6 @@ pub(crate) async fn patient_range(
     retry_if(true, true, inner, || range(&inner.calls, request)).await
 }
 
-/// The same for a caller's first read, which reports a TLS failure at once.
-pub(crate) async fn first_range(
-    inner: &Arc<Inner>,
-    request: &RangeRequest,
-) -> Result<RangeResult, Error> {
-    retry_if(true, false, inner, || range(&inner.calls, request)).await
-}
-
 /// Makes an idempotent call; with `retry`, repeats it until a server responds or the client closes. With
 /// `awaits_renewal`, a TLS failure is repeated too, for as long as a renewed certificate may be on its way.
 pub(crate) async fn retry_if<T, F>(
@@ -307,9 +294,7 @@ where
                     return Err(Error::new(ErrorCode::Unauthenticated, error.message()));
                 }
             }
-            Err(error)
-                if retry && matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) =>
-            {
+            Err(error) if retry && is_outage(&error) => {
                 tracing::debug!(%error, "retrying a request");
             }
             result => return result,

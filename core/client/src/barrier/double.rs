@@ -13,8 +13,8 @@ use crate::client::Inner;
 use crate::driver::leases::revoke;
 use crate::driver::protocol::{Mode, run};
 use crate::engine::double_barrier::{Entry, Exit, check_name};
-use crate::holding::{HoldLimits, Holding};
-use crate::lock::{DEFAULT_TTL, LockGuard};
+use crate::holding::Holding;
+use crate::lock::LockGuard;
 use crate::waiting::{Wait, within};
 
 /// The largest count of a double barrier.
@@ -36,13 +36,7 @@ impl Client {
     pub fn double_barrier(&self, name: impl Into<String>, count: u32) -> DoubleBarrier {
         DoubleBarrier {
             client: self.clone(),
-            wait: Wait {
-                kind: KIND,
-                name: name.into(),
-                ttl: DEFAULT_TTL,
-                timeout: None,
-                limits: HoldLimits::new(),
-            },
+            wait: Wait::new(KIND, name.into()),
             count,
         }
     }
@@ -94,7 +88,7 @@ impl DoubleBarrier {
                 }
             }
         };
-        let (grant, (member, departure)) = self.wait.with_lease_or(inner, failure, attempt).await?;
+        let (grant, (member, departure)) = self.wait.with_lease(inner, failure, attempt).await?;
         let holding = Holding::new(inner, KIND, name, grant, member.key.into(), member.token)?;
         let departure = Arc::new(departure);
         let shared = departure.clone();

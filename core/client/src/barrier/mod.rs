@@ -27,7 +27,7 @@ use crate::Client;
 use crate::driver::protocol::Mode;
 use crate::engine::barrier::conflict;
 use crate::engine::protocol::first;
-use crate::holding::{HoldLimits, Holding};
+use crate::holding::Holding;
 use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
 use crate::lock::LockGuard;
 use crate::waiting::{Contact, Wait, patient_txn};
@@ -67,11 +67,9 @@ impl Barrier {
     pub async fn hold(&self, ttl: Duration) -> Result<LockGuard, Error> {
         let (inner, name) = (&self.client.inner, self.key()?);
         let wait = Wait {
-            kind: KIND,
-            name: name.to_owned(),
             ttl,
             timeout: Some(Duration::ZERO),
-            limits: HoldLimits::new(),
+            ..Wait::new(KIND, name.to_owned())
         };
         let create = |lease| async move {
             let result = patient_txn(inner, &self.create(lease).into_wire()?, false).await?;
@@ -82,7 +80,7 @@ impl Barrier {
                 Some(other) => Err(conflict(name, other)),
             }
         };
-        let (grant, token) = wait.with_lease(inner, create).await?;
+        let (grant, token) = wait.with_lease(inner, "not acquired", create).await?;
         let holding = Holding::new(inner, KIND, name, grant, name.into(), token)?;
         Ok(LockGuard::new(holding))
     }

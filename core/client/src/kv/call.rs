@@ -2,7 +2,7 @@
 
 use quorate_proto::etcdserverpb::kv_client::KvClient;
 use quorate_proto::etcdserverpb::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, RangeRequest, TxnRequest,
 };
 use quorate_types::Error;
 use std::sync::Arc;
@@ -41,7 +41,9 @@ impl Client {
         options: PutOptions,
     ) -> Result<PutResult, Error> {
         let request = options.into_wire(key.into(), value.into())?;
-        put(&self.inner.calls, &request).await
+        let (calls, operation) = (&self.inner.calls, Operation::on("put", &request.key));
+        let response = calls.send(operation, Repeat::IfNotTaken, &request).await?;
+        Ok(response.into())
     }
 
     /// Reads a key; `None` if it is not there.
@@ -123,12 +125,6 @@ impl Client {
         calls.call(operation, Repeat::IfNotTaken, attempt).await?;
         Ok(())
     }
-}
-
-async fn put(calls: &Calls, request: &PutRequest) -> Result<PutResult, Error> {
-    let operation = Operation::on("put", &request.key);
-    let response = calls.send(operation, Repeat::IfNotTaken, request).await?;
-    Ok(response.into())
 }
 
 pub(crate) async fn range(calls: &Calls, request: &RangeRequest) -> Result<RangeResult, Error> {
