@@ -11,7 +11,6 @@ use crate::engine::ticket::{oldest, prefix_of};
 use crate::holding::Holding;
 use crate::kv::range;
 use crate::waiting::{Turn, Wait, event, patient_txn, take_turn};
-use crate::watch::{EventKind, KeyEvent};
 
 /// A request for a lock, a permit or a leadership.
 #[derive(Clone, Debug)]
@@ -110,8 +109,7 @@ impl Wanted {
                     ticket.responded(&patient_txn(inner, &txn, self.wait.waits()).await?)
                 }
                 Step::Await(wake) => {
-                    let wakes = |event: &KeyEvent| wake.on_put || event.kind == EventKind::Delete;
-                    event(inner, wake.key, wake.range_end, wake.revision, wakes).await?;
+                    event(inner, wake).await?;
                     ticket.woken()
                 }
                 Step::Held(token) => {

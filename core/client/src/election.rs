@@ -233,13 +233,7 @@ impl Observer {
     async fn catch_up(&mut self) -> Result<bool, Error> {
         let Some(watch) = &mut self.watch else {
             self.look().await?;
-            let spec = WatchSpec {
-                key: self.prefix.clone(),
-                range_end: prefix_end(&self.prefix),
-                previous: false,
-                deletions_only: false,
-                continues_read: true,
-            };
+            let spec = WatchSpec::after_read(self.prefix.clone(), prefix_end(&self.prefix));
             self.watch = Some(watch(&self.inner, spec, self.seen + 1));
             return Ok(true);
         };

@@ -18,6 +18,7 @@ use crate::client::Inner;
 use crate::driver::call::{Repeat, closed};
 use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
 use crate::driver::{leader_check, now};
+use crate::engine::protocol::Wake;
 use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
 use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_outage, is_standby};
@@ -320,30 +321,23 @@ pub(crate) async fn pause(inner: &Inner, backoff: &mut Backoff) {
 
 /// Waits until the key is deleted at `revision` or later, or that history is compacted.
 pub(crate) async fn deletion(inner: &Arc<Inner>, key: Vec<u8>, revision: i64) -> Result<(), Error> {
-    let is_deletion = |event: &KeyEvent| event.kind == EventKind::Delete;
-    event(inner, key, Vec::new(), revision, is_deletion).await
+    let wake = Wake {
+        key,
+        range_end: Vec::new(),
+        revision,
+        on_put: false,
+    };
+    event(inner, wake).await
 }
 
-/// Waits until an event in the range, at `revision` or later, passes `wakes`, or that history is
-/// compacted. Either way the caller must read again.
-pub(crate) async fn event(
-    inner: &Arc<Inner>,
-    key: Vec<u8>,
-    range_end: Vec<u8>,
-    revision: i64,
-    wakes: impl Fn(&KeyEvent) -> bool,
-) -> Result<(), Error> {
-    let spec = WatchSpec {
-        key,
-        range_end,
-        previous: false,
-        deletions_only: false,
-        continues_read: true,
-    };
-    let mut watch = watch(inner, spec, revision);
+/// Waits until `wake` happens, or its history is compacted. Either way the caller must read again.
+pub(crate) async fn event(inner: &Arc<Inner>, wake: Wake) -> Result<(), Error> {
+    let wakes = |event: &KeyEvent| wake.on_put || event.kind == EventKind::Delete;
+    let spec = WatchSpec::after_read(wake.key, wake.range_end);
+    let mut watch = watch(inner, spec, wake.revision);
     while let Some(batch) = watch.next().await {
         match batch {
-            Ok(batch) if batch.events.iter().any(&wakes) => break,
+            Ok(batch) if batch.events.iter().any(wakes) => break,
             Ok(_) => {}
             Err(error) if error.code() == ErrorCode::OutOfRange => break,
             Err(error) => return Err(error),

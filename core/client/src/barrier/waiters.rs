@@ -44,9 +44,7 @@ pub(super) async fn wait(
 ) -> Result<Option<()>, Error> {
     let result = contact.call(inner, || read(inner, name.to_owned())).await?;
     let mut removal = Removal::new(name);
-    let (Step::Watch { key, revision, .. }, Some(barrier)) =
-        (removal.next(&result)?, first(&result, 0))
-    else {
+    let (Step::Watch(wake), Some(barrier)) = (removal.next(&result)?, first(&result, 0)) else {
         return Ok(Some(()));
     };
     if mode == Mode::Try {
@@ -57,7 +55,7 @@ pub(super) async fn wait(
     let removed = removals.get(&barrier).unwrap_or_else(|| {
         removals.start(inner, barrier, |inner, entry| async move {
             let _entry = entry;
-            event(&inner, key, Vec::new(), revision, |_| true).await?;
+            event(&inner, wake).await?;
             run(&inner, removal, Mode::Continue).await.map(drop)
         })
     });

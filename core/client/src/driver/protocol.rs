@@ -40,13 +40,9 @@ pub(crate) async fn run<P: Protocol>(
         let result = patient_txn(inner, &txn.into_wire()?, mode == Mode::Continue).await?;
         txn = match protocol.next(&result)? {
             Step::Send(txn) => txn,
-            Step::Watch { .. } if mode == Mode::Try => return Ok(None),
-            Step::Watch {
-                key,
-                range_end,
-                revision,
-            } => {
-                event(inner, key, range_end, revision, |_| true).await?;
+            Step::Watch(_) if mode == Mode::Try => return Ok(None),
+            Step::Watch(wake) => {
+                event(inner, wake).await?;
                 protocol.read()
             }
             Step::End(outcome) => return Ok(Some(outcome)),

@@ -2,7 +2,7 @@
 
 use quorate_types::{Error, ErrorCode};
 
-use super::protocol::{Protocol, Step, first};
+use super::protocol::{Protocol, Step, Wake, first};
 use crate::kv::{KeyValue, Op, Txn, TxnResult};
 
 /// The error of a call that cannot use the `existing` key.
@@ -49,7 +49,7 @@ impl Protocol for Removal {
                     return Err(conflict(&self.name, barrier));
                 }
                 self.seen = Some(barrier.create_revision);
-                Step::watch(self.name.as_str(), result)
+                Step::Watch(Wake::after(self.name.as_str(), result.revision))
             }
             _ => Step::End(()),
         })

@@ -20,7 +20,7 @@
 
 use quorate_types::{Error, ErrorCode};
 
-use super::protocol::{Protocol, Step, field, first, object, ranges, unchanged};
+use super::protocol::{Protocol, Step, Wake, field, first, object, ranges, unchanged};
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, Order, PutOptions, RangeOptions, SortBy, Txn, TxnResult,
     prefix_end,
@@ -181,8 +181,9 @@ impl Entry {
         let is_unconfirmed =
             |waiter: &KeyValue| waiter.mod_revision < token && field(waiter, "confirms").is_some();
         let (count, ready) = (u64::from(self.count), self.keys.ready.as_str());
+        let wake = Wake::after(ready, result.revision);
         let await_request =
-            Step::watch_range(ready, prefix_end(self.keys.request.as_bytes()), result);
+            Step::Watch(wake.clone().up_to(prefix_end(self.keys.request.as_bytes())));
         let write = if let Some(eviction) = eviction {
             eviction
         } else if let Some(own) = own.filter(|own| own.mod_revision < requested) {
@@ -202,11 +203,8 @@ impl Entry {
                 .when([Compare::missing(ready), is_waiting])
                 .then([self.put(), request])
         } else {
-            return Ok(Step::watch_range(
-                ready,
-                prefix_end(self.keys.waiters.as_bytes()),
-                result,
-            ));
+            let end = prefix_end(self.keys.waiters.as_bytes());
+            return Ok(Step::Watch(wake.up_to(end)));
         };
         self.sent = Sent::Write;
         Ok(Step::Send(write))
@@ -269,15 +267,7 @@ impl Protocol for Entry {
             Sent::Write => Ok(Step::Send(self.join(1))),
             Sent::Earlier(exit) => Ok(match exit.next(result)? {
                 Step::Send(txn) => Step::Send(txn),
-                Step::Watch {
-                    key,
-                    range_end,
-                    revision,
-                } => Step::Watch {
-                    key,
-                    range_end,
-                    revision,
-                },
+                Step::Watch(wake) => Step::Watch(wake),
                 Step::End(()) => Step::Send(self.join(1)),
             }),
         }
@@ -321,7 +311,10 @@ impl Protocol for Exit {
             return Ok(Step::End(()));
         }
         if let Some(member) = first(result, 2) {
-            return Ok(Step::watch(member.key.to_vec(), result));
+            return Ok(Step::Watch(Wake::after(
+                member.key.to_vec(),
+                result.revision,
+            )));
         }
         let oldest = first(result, 1).map_or(i64::MAX, |waiter| waiter.create_revision);
         let has_ended = |ready: &&KeyValue| !is_data(ready) && last_member(ready) < oldest;

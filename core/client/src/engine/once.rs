@@ -18,7 +18,7 @@ use quorate_timetable::records::{
 };
 use quorate_types::{Error, ErrorCode};
 
-use super::protocol::{Protocol, Step, field, first, object, ranges};
+use super::protocol::{Protocol, Step, Wake, field, first, object, ranges};
 use crate::kv::{
     Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, RangeResult, Txn, TxnResult,
 };
@@ -210,7 +210,7 @@ impl Protocol for Acquisition {
             return Ok(if running.lease == self.lease {
                 Step::End(Some(running.create_revision))
             } else {
-                Step::watch(running.key.to_vec(), result)
+                Step::Watch(Wake::after(running.key.to_vec(), result.revision))
             });
         }
         if horizon.and_then(|horizon| field(horizon, "time")) >= Some(self.occurrence.time) {

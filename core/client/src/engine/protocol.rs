@@ -15,14 +15,36 @@ use crate::kv::{Compare, Comparison, KeyValue, OpResult, RangeResult, Txn, TxnRe
 pub(crate) enum Step<T> {
     /// Send this, and pass the result to [`Protocol::next`].
     Send(Txn),
-    /// Wait for a put or deletion at `revision` or later, then go on with [`Protocol::read`].
-    Watch {
-        key: Vec<u8>,
-        /// Empty for `key` alone.
-        range_end: Vec<u8>,
-        revision: i64,
-    },
+    /// Wait for this, then go on with [`Protocol::read`].
+    Watch(Wake),
     End(T),
+}
+
+/// A deletion in a range, at `revision` or later; with `on_put`, any change.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Wake {
+    pub(crate) key: Vec<u8>,
+    /// Empty for `key` alone.
+    pub(crate) range_end: Vec<u8>,
+    pub(crate) revision: i64,
+    pub(crate) on_put: bool,
+}
+
+impl Wake {
+    /// The first change of `key` after a read at `read_at`.
+    pub(crate) fn after(key: impl Into<Vec<u8>>, read_at: i64) -> Self {
+        Self {
+            key: key.into(),
+            range_end: Vec::new(),
+            revision: read_at + 1,
+            on_put: true,
+        }
+    }
+
+    /// The same for the keys from `key` to before `range_end`.
+    pub(crate) fn up_to(self, range_end: Vec<u8>) -> Self {
+        Self { range_end, ..self }
+    }
 }
 
 pub(crate) trait Protocol {
@@ -33,26 +55,6 @@ pub(crate) trait Protocol {
 
     /// The step after a transaction.
     fn next(&mut self, result: &TxnResult) -> Result<Step<Self::Outcome>, Error>;
-}
-
-impl<T> Step<T> {
-    /// Waits for the first change of `key` after the transaction.
-    pub(crate) fn watch(key: impl Into<Vec<u8>>, after: &TxnResult) -> Self {
-        Self::watch_range(key, Vec::new(), after)
-    }
-
-    /// The same for the keys from `key` to before `range_end`.
-    pub(crate) fn watch_range(
-        key: impl Into<Vec<u8>>,
-        range_end: Vec<u8>,
-        after: &TxnResult,
-    ) -> Self {
-        Self::Watch {
-            key: key.into(),
-            range_end,
-            revision: after.revision + 1,
-        }
-    }
 }
 
 /// The first `N` responses of a transaction. One that is missing or no range counts as empty.
@@ -123,12 +125,9 @@ impl<P: Protocol<Outcome: Clone>> Simulated<P> {
                     self.step = self.protocol.next(&result)?;
                 }
             }
-            Step::Watch {
-                key,
-                range_end,
-                revision,
-            } => {
-                if is_disturbed || !store.changed_in(key, range_end, *revision).is_empty() {
+            Step::Watch(wake) => {
+                let changed = store.changed_in(&wake.key, &wake.range_end, wake.revision);
+                if is_disturbed || !changed.is_empty() {
                     self.step = Step::Send(self.protocol.read());
                 }
             }
@@ -147,7 +146,7 @@ impl<P: Protocol<Outcome: Clone>> Simulated<P> {
                 return Ok(Some(outcome));
             }
         }
-        assert!(matches!(self.step, Step::Watch { .. }), "a busy loop");
+        assert!(matches!(self.step, Step::Watch(_)), "a busy loop");
         Ok(None)
     }
 }

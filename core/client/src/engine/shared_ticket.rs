@@ -17,7 +17,7 @@ use quorate_proto::etcdserverpb::range_request::SortOrder;
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 
-use super::protocol::as_range;
+use super::protocol::{Wake, as_range};
 use super::ticket::{created_at, oldest, prefix_of, put, read};
 use crate::kv::{KeyValue, RangeResult, TxnResult, prefix_end};
 
@@ -53,15 +53,6 @@ pub(crate) enum Step {
     Gone,
     /// The semaphore is in use with this other limit. No ticket was created.
     OtherLimit(String),
-}
-
-/// A deletion in a range, at `revision` or later; with `on_put`, any change.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Wake {
-    pub(crate) key: Vec<u8>,
-    pub(crate) range_end: Vec<u8>,
-    pub(crate) revision: i64,
-    pub(crate) on_put: bool,
 }
 
 /// The transaction in flight.
@@ -302,12 +293,8 @@ impl SharedTicket {
         if !self.waits {
             return Step::Busy;
         }
-        Step::Await(Wake {
-            key,
-            range_end,
-            revision: read_at + 1,
-            on_put,
-        })
+        let wake = Wake::after(key, read_at).up_to(range_end);
+        Step::Await(Wake { on_put, ..wake })
     }
 
     /// Reads of the newest older keys in the ranges of the other kinds.

@@ -38,6 +38,18 @@ pub(crate) struct WatchSpec {
     pub(crate) continues_read: bool,
 }
 
+impl WatchSpec {
+    /// All changes of a range that the caller has just read.
+    pub(crate) fn after_read(key: Vec<u8>, range_end: Vec<u8>) -> Self {
+        Self {
+            key,
+            range_end,
+            continues_read: true,
+            ..Self::default()
+        }
+    }
+}
+
 /// What the driver has to do.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Command {

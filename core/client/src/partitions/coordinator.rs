@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Partitions;
 use super::worker::Worker;
+use crate::engine::protocol::Wake;
 use crate::kv::{
     Compare, Comparison, Op, Order, PutOptions, RangeOptions, RangeResult, SortBy, Txn,
 };
@@ -61,9 +62,9 @@ async fn wait_and_plan(
         replan(worker, lease, &keys, &read).await?;
         backoff.reset();
         let next = Instant::now() + (PAUSE_FACTOR * began.elapsed()).min(MAX_PAUSE);
-        let (from, revision) = (group.key(keys::PAUSED, "").into(), read.revision + 1);
+        let wake = Wake::after(group.key(keys::PAUSED, ""), read.revision);
         drop((keys, read));
-        event(&client.inner, from, group.end(), revision, |_| true).await?;
+        event(&client.inner, wake.up_to(group.end())).await?;
         sleep_until(next).await;
     }
 }

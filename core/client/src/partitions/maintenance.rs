@@ -8,6 +8,7 @@ use quorate_types::{Error, ErrorCode};
 
 use super::checkpoint::{CheckpointKey, Saved, check_size};
 use super::{KIND, Partitions};
+use crate::engine::protocol::Wake;
 use crate::kv::{Compare, Comparison, Op, OpResult, RangeOptions, Txn, TxnResult};
 use crate::waiting::{event, within};
 use quorate_types::recipe::check_name;
@@ -184,14 +185,7 @@ impl Partitions {
                 if read.kvs.is_empty() != wanted {
                     break;
                 }
-                event(
-                    inner,
-                    key.clone().into(),
-                    Vec::new(),
-                    read.revision + 1,
-                    |_| true,
-                )
-                .await?;
+                event(inner, Wake::after(&*key, read.revision)).await?;
                 // The next event of a missing key is its claim, and a short tenure can end before another read.
                 if wanted {
                     break;

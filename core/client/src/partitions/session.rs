@@ -134,13 +134,10 @@ impl Session {
         let mut changes = select_all(watched.chain(group.count.is_none().then_some(&names)).map(
             |key| {
                 let deletions_only = [&owners, &names].contains(&key);
+                let end = deletions_only.then(|| prefix_end(key.as_bytes()));
                 let spec = WatchSpec {
-                    key: key.clone().into(),
-                    range_end: Vec::from_iter(deletions_only.then(|| prefix_end(key.as_bytes())))
-                        .concat(),
-                    previous: false,
                     deletions_only,
-                    continues_read: true,
+                    ..WatchSpec::after_read(key.clone().into(), end.unwrap_or_default())
                 };
                 watch(&group.client.inner, spec, known.revision + 1)
             },

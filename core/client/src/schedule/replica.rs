@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 
 use super::{MAX_OVERLAP, Schedule, ScheduledRun};
 use crate::engine::once::Occurrence;
+use crate::engine::protocol::Wake;
 use crate::engine::schedule::{Planner, Step};
 use crate::error::Operation;
 use crate::holding::{Grant, Holding, Supervision};
@@ -129,7 +130,7 @@ impl Replica {
                     }
                 },
                 step => {
-                    self.prepare(step, result.revision + 1).await?;
+                    self.prepare(step, result.revision).await?;
                     continue;
                 }
             };
@@ -141,7 +142,7 @@ impl Replica {
     }
 
     /// Carries out a step that gives no run.
-    async fn prepare(&mut self, step: Step, revision: i64) -> Result<(), Error> {
+    async fn prepare(&mut self, step: Step, read_at: i64) -> Result<(), Error> {
         let Schedule { client, name, .. } = &self.schedule;
         match step {
             Step::Send(txn) => drop(self.send(txn).await?),
@@ -162,7 +163,7 @@ impl Replica {
                         self.job.key("")
                     );
                 }
-                self.wait(revision, next).await?;
+                self.wait(read_at, next).await?;
             }
             Step::StandBy(other) => {
                 if self.rival.replace(other.id.clone()) != Some(other.id) {
@@ -173,7 +174,7 @@ impl Replica {
                         self.planner.timetable
                     );
                 }
-                self.wait(revision, None).await?;
+                self.wait(read_at, None).await?;
             }
             Step::Read | Step::Claim(..) | Step::Claimed(..) => {}
         }
@@ -181,10 +182,10 @@ impl Replica {
     }
 
     /// Waits for a change of the job's keys, or until `next` is no longer the next scheduled time.
-    async fn wait(&mut self, revision: i64, next: Option<i64>) -> Result<(), Error> {
+    async fn wait(&mut self, read_at: i64, next: Option<i64>) -> Result<(), Error> {
         self.spare = None;
         let (directory, timetable) = (self.job.key("").into_bytes(), &self.planner.timetable);
-        let end = prefix_end(&directory);
+        let wake = Wake::after(&*directory, read_at).up_to(prefix_end(&directory));
         let clock = async {
             let next = next?;
             while timetable.next_after(now()) == Some(next) {
@@ -195,7 +196,7 @@ impl Replica {
         };
         let lost = futures::future::join_all(self.presence.iter().map(Lease::lost));
         tokio::select! {
-            changed = event(&self.schedule.client.inner, directory, end, revision, |_| true) => changed,
+            changed = event(&self.schedule.client.inner, wake) => changed,
             Some(()) = clock => Ok(()),
             _ = lost => Ok(()),
         }

@@ -11,8 +11,8 @@ use quorate_types::{Error, ErrorCode};
 
 use crate::Client;
 use crate::engine::once::Occurrence;
-use crate::engine::protocol::{first, ranges};
-use crate::kv::{Compare, Op, Order, RangeOptions, SortBy, Txn, prefix_end};
+use crate::engine::protocol::{Wake, first, ranges};
+use crate::kv::{Compare, KeyValue, Op, Order, RangeOptions, SortBy, Txn, prefix_end};
 use crate::once::KEPT_RUNS;
 use crate::waiting::{event, patient_txn, within};
 
@@ -79,28 +79,9 @@ impl Client {
         timeout: Option<Duration>,
     ) -> Result<Run, Error> {
         let job = Occurrence::new(name, time.unwrap_or(SystemTime::UNIX_EPOCH))?;
-        let (inner, directory) = (&self.inner, job.key("").into_bytes());
-        let change = |after: i64| {
-            event(
-                inner,
-                directory.clone(),
-                prefix_end(&directory),
-                after + 1,
-                |_| true,
-            )
-        };
-        let read = async |key: String| {
-            patient_txn(inner, &Txn::new().then([Op::get(key)]).into_wire()?, true).await
-        };
-        let started = async {
-            loop {
-                let result = read(job.key(SCHEDULE)).await?;
-                match first(&result, 0).and_then(|kv| decode::<StoredSchedule>(&kv.value)) {
-                    Some(stored) => return Ok(stored),
-                    None => change(result.revision).await?,
-                }
-            }
-        };
+        let inner = &self.inner;
+        let decode = |kv: &KeyValue| decode::<StoredSchedule>(&kv.value);
+        let started = self.await_record(&job, job.key(SCHEDULE), decode);
         let failure = format!("job {name:?}: no replica has called run()");
         let stored = within(inner, timeout, &failure, Box::pin(started)).await?;
         let occurrence = match time {
@@ -112,16 +93,29 @@ impl Client {
             .then([Op::put(occurrence.entry(UNFINISHED), Unfinished::request())]);
         let done = async {
             patient_txn(inner, &request.into_wire()?, true).await?;
-            loop {
-                let result = read(occurrence.done()).await?;
-                match first(&result, 0).and_then(|kv| Run::read(DONE, &kv.key, &kv.value)) {
-                    Some(run) => return Ok(run),
-                    None => change(result.revision).await?,
-                }
-            }
+            let decode = |kv: &KeyValue| Run::read(DONE, &kv.key, &kv.value);
+            self.await_record(&job, occurrence.done(), decode).await
         };
         let failure = format!("job {name:?}: the run was asked for, but has not ended");
         within(inner, timeout, &failure, Box::pin(done)).await
+    }
+
+    /// Waits until one of the job's keys has a value that `decode` accepts.
+    async fn await_record<T>(
+        &self,
+        job: &Occurrence,
+        key: String,
+        decode: impl Fn(&KeyValue) -> Option<T>,
+    ) -> Result<T, Error> {
+        let (read, directory) = (Txn::new().then([Op::get(key)]).into_wire()?, job.key(""));
+        loop {
+            let result = patient_txn(&self.inner, &read, true).await?;
+            if let Some(record) = first(&result, 0).and_then(&decode) {
+                return Ok(record);
+            }
+            let wake = Wake::after(&*directory, result.revision);
+            event(&self.inner, wake.up_to(prefix_end(directory.as_bytes()))).await?;
+        }
     }
 
     async fn next_unrecorded(&self, name: &str, stored: &StoredSchedule) -> Result<i64, Error> {
