@@ -9,7 +9,7 @@ use crate::Client;
 use crate::engine::hold::Event;
 use crate::error::Operation;
 use crate::holding::Hold;
-use crate::kv::{Compare, Comparison, Op, OpResult, PutOptions, PutResult, Txn, TxnResult};
+use crate::kv::{Compare, Op, OpResult, PutOptions, PutResult, Txn, TxnResult};
 
 /// Writes that succeed only while a guard or a leadership is held. It does not keep that held.
 #[derive(Clone)]
@@ -69,11 +69,7 @@ impl Fence {
         op: Op,
     ) -> Result<(Option<OpResult>, i64), Error> {
         let (client, hold) = (self.client()?, &self.hold);
-        // After a restore, another holder can create the same key at the same revision.
-        let is_held = [
-            Compare::create_revision(&*hold.key, Comparison::Equal, hold.token),
-            Compare::lease(&*hold.key, Comparison::Equal, hold.lease_id),
-        ];
+        let is_held = Compare::held(&hold.key, hold.token, hold.lease_id);
         let txn = Txn::new().when(is_held).then([op]);
         let (repeat, request) = (txn.repeat(), txn.into_wire()?);
         let response = client.inner.calls.send(operation, repeat, &request).await?;

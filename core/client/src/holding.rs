@@ -9,7 +9,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use antidote::Mutex;
-use quorate_proto::etcdserverpb::RangeRequest;
 use quorate_proto::v1::queue_finish::Verb;
 use quorate_types::{Error, ErrorCode};
 use tokio::sync::watch;
@@ -24,6 +23,7 @@ use crate::driver::call::closed;
 use crate::driver::leases::LeaseStatus;
 use crate::engine::hold::{BLOCK_ENDED, Cause, Event, LOST, OVERDUE, State};
 use crate::engine::job::Standing;
+use crate::engine::ticket::single;
 use crate::error::{Operation, is_denial};
 use crate::fence::Fence;
 use crate::lease::Lease;
@@ -348,11 +348,7 @@ async fn watch_over(inner: &Arc<Inner>, hold: &Hold) {
                 }
             }
             // Deleted, or the history is gone: the key itself decides.
-            let request = RangeRequest {
-                key: key.clone(),
-                ..RangeRequest::default()
-            };
-            match patient_range(inner, &request).await {
+            match patient_range(inner, &single(key)).await {
                 Ok(result) if result.kvs.iter().any(|kv| kv.create_revision == token) => {
                     from = result.revision + 1;
                 }

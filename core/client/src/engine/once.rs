@@ -19,9 +19,7 @@ use quorate_timetable::records::{
 use quorate_types::{Error, ErrorCode};
 
 use super::protocol::{Protocol, Step, Wake, field, first, object, ranges};
-use crate::kv::{
-    Compare, Comparison, KeyValue, Op, PutOptions, RangeOptions, RangeResult, Txn, TxnResult,
-};
+use crate::kv::{Compare, KeyValue, Op, PutOptions, RangeOptions, RangeResult, Txn, TxnResult};
 use quorate_types::recipe::{check_name, state_prefix};
 
 /// The start of the year 10000, in Unix milliseconds.
@@ -116,18 +114,11 @@ impl Occurrence {
         let times = excess.iter().filter_map(|record| time_of(&record.key));
         let newest = times.chain(horizon.and_then(|kv| field(kv, "time"))).max();
         let moved = newest.filter(|_| !excess.is_empty());
+        let lease = PutOptions::new().lease(lease);
         Txn::new()
             .when([self.running(), self.done()].map(Compare::missing))
-            .when([Compare::mod_revision(
-                self.horizon(),
-                Comparison::Equal,
-                seen,
-            )])
-            .then([Op::put_with(
-                self.running(),
-                encode(run),
-                PutOptions::new().lease(lease),
-            )])
+            .when([Compare::written_at(self.horizon(), seen)])
+            .then([Op::put_with(self.running(), encode(run), lease)])
             .then(excess.iter().map(|record| Op::delete(record.key.to_vec())))
             .then(moved.map(|time| Op::put(self.horizon(), object("time", time))))
     }
@@ -137,10 +128,8 @@ impl Occurrence {
     /// The lease is compared too, since a restored cluster can give the same token to another run.
     pub(crate) fn complete(&self, token: i64, lease: i64, mut run: RunRecord) -> Txn {
         run.token = Some(token);
-        let is_current = Compare::create_revision(self.running(), Comparison::Equal, token);
         Txn::new()
-            .when([is_current])
-            .when([Compare::lease(self.running(), Comparison::Equal, lease)])
+            .when(Compare::held(self.running().as_bytes(), token, lease))
             .then([Op::put(self.done(), encode(&run))])
             .then([self.running(), self.entry(UNFINISHED)].map(Op::delete))
             .otherwise([Op::get(self.done())])

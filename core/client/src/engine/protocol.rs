@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use quorate_types::Error;
 
-use crate::kv::{Compare, Comparison, KeyValue, OpResult, RangeResult, Txn, TxnResult};
+use crate::kv::{Compare, KeyValue, OpResult, RangeResult, Txn, TxnResult};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Step<T> {
@@ -83,7 +83,7 @@ pub(crate) fn first(result: &TxnResult, index: usize) -> Option<&KeyValue> {
 
 /// Holds while the key is as it was read.
 pub(crate) fn unchanged(kv: &KeyValue) -> Compare {
-    Compare::mod_revision(kv.key.to_vec(), Comparison::Equal, kv.mod_revision)
+    Compare::written_at(kv.key.to_vec(), kv.mod_revision)
 }
 
 /// A number in a key's JSON object. Other fields are ignored, so that a later release can add some.

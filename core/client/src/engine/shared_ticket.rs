@@ -18,7 +18,7 @@ use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, RangeRequest, RequestOp, TxnRequest};
 
 use super::protocol::{Wake, as_range};
-use super::ticket::{created_at, oldest, prefix_of, put, read};
+use super::ticket::{created_at, oldest, prefix_of, put, read, single};
 use crate::kv::{KeyValue, RangeResult, TxnResult, prefix_end};
 
 /// The greatest limit of a semaphore. A waiter reads up to that many keys per check.
@@ -119,14 +119,10 @@ impl SharedTicket {
 
     /// The first step. Its compares keep out a second limit, and make it safe to repeat.
     pub(crate) fn start(&self) -> Step {
-        let own = RangeRequest {
-            key: self.key.clone(),
-            ..RangeRequest::default()
-        };
         let mut txn = TxnRequest {
             compare: vec![created_at(&self.key, 0)],
             success: self.rivals().map(read).into(),
-            failure: vec![read(own)],
+            failure: vec![read(single(&self.key))],
         };
         if self.limit().is_some() {
             let permits = self.under(PERMITS);

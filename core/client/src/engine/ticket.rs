@@ -18,7 +18,8 @@ use quorate_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use quorate_proto::etcdserverpb::request_op::Request;
 use quorate_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
-use crate::kv::{OpResult, RangeResult, TxnResult, prefix_end};
+use super::protocol::first;
+use crate::kv::{RangeResult, TxnResult, prefix_end};
 
 /// What to do next.
 #[derive(Clone, Debug, PartialEq)]
@@ -98,6 +99,14 @@ pub(crate) fn put(key: &[u8], value: Vec<u8>, lease: i64) -> RequestOp {
     }
 }
 
+/// Reads one key.
+pub(crate) fn single(key: &[u8]) -> RangeRequest {
+    RangeRequest {
+        key: key.to_vec(),
+        ..RangeRequest::default()
+    }
+}
+
 pub(crate) fn read(request: RangeRequest) -> RequestOp {
     RequestOp {
         request: Some(Request::RequestRange(request)),
@@ -107,12 +116,9 @@ pub(crate) fn read(request: RangeRequest) -> RequestOp {
 impl Ticket {
     /// A ticket for `name`, not in line yet.
     pub(crate) fn new(name: &str, lease: i64, value: Vec<u8>, waits: bool) -> Self {
-        let prefix = prefix_of(name);
-        let mut key = prefix.clone();
-        key.extend_from_slice(format!("{lease:x}").as_bytes());
         Self {
-            prefix,
-            key,
+            prefix: prefix_of(name),
+            key: format!("{name}/{lease:x}").into_bytes(),
             value,
             lease,
             waits,
@@ -126,43 +132,31 @@ impl Ticket {
 
     /// The first step.
     pub(crate) fn enter(&self) -> Step {
-        let own = RangeRequest {
-            key: self.key.clone(),
-            ..RangeRequest::default()
-        };
         Step::Enter(TxnRequest {
             compare: vec![created_at(&self.key, 0)],
             success: vec![
                 put(&self.key, self.value.clone(), self.lease),
                 read(oldest(&self.prefix)),
             ],
-            failure: vec![read(own), read(oldest(&self.prefix))],
+            failure: vec![read(single(&self.key)), read(oldest(&self.prefix))],
         })
     }
 
     /// The transaction of `Enter` was done.
     pub(crate) fn entered(&mut self, result: &TxnResult) -> Step {
-        let first = |index: usize| match result.responses.get(index) {
-            Some(OpResult::Range(range)) => range.kvs.first(),
-            _ => None,
-        };
         self.created = if result.succeeded {
             result.revision
         } else {
-            match first(0) {
+            match first(result, 0) {
                 Some(own) => own.create_revision,
                 None => return Step::Gone,
             }
         };
-        match first(1) {
-            Some(holder) if holder.create_revision != self.created => {
-                if self.waits {
-                    self.find()
-                } else {
-                    Step::Busy
-                }
-            }
-            _ => Step::Held(self.created),
+        match first(result, 1) {
+            None => Step::Held(self.created),
+            Some(holder) if holder.create_revision == self.created => Step::Held(self.created),
+            Some(_) if self.waits => self.find(),
+            Some(_) => Step::Busy,
         }
     }
 
@@ -173,10 +167,7 @@ impl Ticket {
                 key: before_me.key.to_vec(),
                 revision: before.revision + 1,
             },
-            None => Step::Verify(RangeRequest {
-                key: self.key.clone(),
-                ..RangeRequest::default()
-            }),
+            None => Step::Verify(single(&self.key)),
         }
     }
 

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::kv::KeyValue;
+use crate::kv::OpResult;
 
 /// As much of etcd as tickets need.
 #[derive(Debug, Default)]

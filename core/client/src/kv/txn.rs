@@ -98,6 +98,17 @@ impl Compare {
         Self::new(key.into(), comparison, CompareTarget::Lease, union)
     }
 
+    /// The key was last written at `revision`; with 0, it is missing.
+    pub(crate) fn written_at(key: impl Into<Vec<u8>>, revision: i64) -> Self {
+        Self::mod_revision(key, Comparison::Equal, revision)
+    }
+
+    /// The key is still that of this holder. After a restore, another holder can create the same key at the same revision.
+    pub(crate) fn held(key: &[u8], token: i64, lease: i64) -> [Self; 2] {
+        let is_created = Self::create_revision(key, Comparison::Equal, token);
+        [is_created, Self::lease(key, Comparison::Equal, lease)]
+    }
+
     /// Takes the key as a prefix: the condition must hold for every key that begins with it.
     pub fn prefix(mut self) -> Self {
         self.wire.range_end = prefix_end(&self.wire.key);

@@ -48,11 +48,7 @@ impl CheckpointKey {
         let put = Txn::new().when([Compare::exists(&*self.listed), is_same]);
         let put = put.then([Op::put(&*self.key, checkpoint)]);
         Ok(Txn::new()
-            .when([Compare::mod_revision(
-                &*self.key,
-                Comparison::Equal,
-                revision,
-            )])
+            .when([Compare::written_at(&*self.key, revision)])
             .then([Op::txn(put)])
             .otherwise([Op::get(&*self.key)]))
     }

@@ -82,7 +82,7 @@ async fn replan(
     let timer = |id: &str| leases.get(key(id).as_bytes()).copied();
     let send = |writes: Vec<Op>| {
         let is_member = Compare::lease(worker.key(), Comparison::Equal, lease);
-        group.send(Txn::new().when([is_member]).then(writes))
+        group.client.txn(Txn::new().when([is_member]).then(writes))
     };
     let (mut writes, mut bytes) = (Vec::new(), 0);
     for change in keys.replan(|id| timer(id).is_some()) {

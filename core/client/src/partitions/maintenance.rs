@@ -60,7 +60,8 @@ impl Partitions {
         loop {
             let save = Op::txn(key.save(&value, revision)?);
             let mut result = self
-                .send(Txn::new().when(is_owner.clone()).then([save]))
+                .client
+                .txn(Txn::new().when(is_owner.clone()).then([save]))
                 .await?;
             let Some(OpResult::Txn(save)) = result.responses.pop() else {
                 let problem = format!("token {token} no longer owns partition {partition:?}");
@@ -107,7 +108,7 @@ impl Partitions {
                 .when([Compare::missing(self.key(keys::OWNERS, partition))])
                 .then([Op::put(self.key(keys::CHECKPOINTS, partition), checkpoint)]);
         }
-        if !self.send(txn).await?.succeeded {
+        if !self.client.txn(txn).await?.succeeded {
             let problem = format!(
                 "partition {partition:?} has an owner, so its checkpoint cannot be set; pause or take it first"
             );
@@ -127,7 +128,7 @@ impl Partitions {
         let txn = Txn::new()
             .when(is_idle)
             .then([Op::delete_prefix(self.key("", ""))]);
-        match self.send(txn).await?.responses.pop() {
+        match self.client.txn(txn).await?.responses.pop() {
             Some(OpResult::Deleted(0)) => Err(self.missing()),
             Some(_) => Ok(()),
             None => Err(self.error(

@@ -38,7 +38,7 @@ pub use self::checkpoint::MAX_CHECKPOINT_BYTES;
 pub use self::tenure::Partition;
 #[doc(hidden)]
 pub use self::tenure::Tenure;
-use crate::kv::{KeyValue, OpResult, Txn, TxnResult, prefix_end, txn_call};
+use crate::kv::{KeyValue, OpResult, prefix_end};
 use crate::lock::{DEFAULT_TTL, HoldLimits};
 use crate::runner::{Guard, Runner};
 use crate::{Client, Registration};
@@ -239,11 +239,6 @@ impl Partitions {
     /// The end of the group's keys.
     fn end(&self) -> Vec<u8> {
         prefix_end(self.key("", "").as_bytes())
-    }
-
-    async fn send(&self, txn: Txn) -> Result<TxnResult, Error> {
-        let repeat = txn.repeat();
-        txn_call(&self.client.inner.calls, &txn.into_wire()?, repeat).await
     }
 }
 

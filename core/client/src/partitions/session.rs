@@ -192,7 +192,7 @@ impl Session {
             .then([Op::get(group.key(keys::PLANS, &worker.id))])
             .then(self.is_unsure.then(|| Op::range(all_owners)))
             .then([worker.put(&self.record, lease)]);
-        let (record, result) = (self.record.clone(), group.send(txn).await?);
+        let (record, result) = (self.record.clone(), group.client.txn(txn).await?);
         if !result.succeeded {
             return Ok(None);
         }
@@ -320,10 +320,7 @@ impl Session {
 
     fn release(&self, (name, token): &(String, i64)) -> Op {
         let key = self.worker.group.key(keys::OWNERS, name);
-        let is_own = [
-            Compare::create_revision(&*key, Comparison::Equal, *token),
-            Compare::lease(&*key, Comparison::Equal, self.lease.id()),
-        ];
+        let is_own = Compare::held(key.as_bytes(), *token, self.lease.id());
         Op::txn(Txn::new().when(is_own).then([Op::delete(key)]))
     }
 
@@ -349,16 +346,12 @@ impl Session {
         };
         let is_new_record = self.record != known.record;
         let txn = Txn::new()
-            .when([Compare::mod_revision(
-                worker.key(),
-                Comparison::Equal,
-                known.revision,
-            )])
+            .when([Compare::written_at(worker.key(), known.revision)])
             .when([known.same_set.clone()])
             .then(batch.claims.iter().map(claim))
             .then(batch.releases.iter().map(|owned| self.release(owned)))
             .then(is_new_record.then(|| worker.put(&self.record, lease)));
-        let result = worker.group.send(txn).await?;
+        let result = worker.group.client.txn(txn).await?;
         if !result.succeeded {
             return Ok(false);
         }

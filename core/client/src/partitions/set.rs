@@ -8,7 +8,7 @@ use quorate_types::{Error, ErrorCode};
 
 use super::Partitions;
 use crate::driver::call::Repeat;
-use crate::kv::{Compare, Comparison, KeyValue, Op, RangeOptions, Txn, txn_call};
+use crate::kv::{Compare, KeyValue, Op, RangeOptions, Txn, txn_call};
 
 /// The operations on one level of a nested transaction. Three levels stay within the server's limit of 128.
 const FANOUT: usize = 40;
@@ -104,10 +104,7 @@ impl Partitions {
             stored.map_or(0, |kv| kv.mod_revision),
         );
         let create = (revision == 0).then(|| Op::put(&*key, encode(&Set { count: self.count })));
-        Ok((
-            Compare::mod_revision(key, Comparison::Equal, revision),
-            create,
-        ))
+        Ok((Compare::written_at(key, revision), create))
     }
 
     pub(super) fn check_set(&self, stored: Option<Set>) -> Result<(), Error> {

@@ -15,7 +15,7 @@ use crate::driver::call::closed;
 use crate::error::{Operation, is_outage};
 use crate::holding::Supervision;
 use crate::identity::host_name;
-use crate::kv::{Compare, Comparison, Op, PutOptions, Txn};
+use crate::kv::{Compare, Op, PutOptions, Txn};
 use crate::lease::{Lease, grant};
 use crate::notice::notice;
 use crate::runner::{Guard, Plan, Recipe, Runner};
@@ -195,7 +195,7 @@ impl Worker {
     async fn try_join(&self) -> Result<Option<(Lease, i64)>, Error> {
         let (group, key) = (&self.group, self.key());
         let reads = [Op::get(group.key(keys::SET, "")), Op::get(&*key)];
-        let read = group.send(Txn::new().then(reads)).await?;
+        let read = group.client.txn(Txn::new().then(reads)).await?;
         let mut kvs = read.responses.into_iter().map(found);
         let (set, holder) = (kvs.next().flatten(), kvs.next().flatten());
         let (same_set, create_set) = group.expect_set(set.as_ref())?;
@@ -208,14 +208,11 @@ impl Worker {
         let lease = grant(&group.client.inner, group.ttl).await?;
         let revision = holder.as_ref().map_or(0, |kv| kv.mod_revision);
         let txn = Txn::new()
-            .when([
-                same_set,
-                Compare::mod_revision(key, Comparison::Equal, revision),
-            ])
+            .when([same_set, Compare::written_at(key, revision)])
             .then([self.put(&self.record, lease.id())])
             // A worker that has only forgotten its count must not fix the kind of the set.
             .then(create_set.filter(|_| group.count.is_some()));
-        let result = group.send(txn).await?;
+        let result = group.client.txn(txn).await?;
         if result.succeeded && set.is_none() && group.count.is_none() {
             notice!("{group} has no partitions yet; add names, or state a count");
         }
