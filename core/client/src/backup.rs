@@ -2,18 +2,26 @@
 
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_types::{Error, ErrorCode};
+use quorate_proto::v1::registry_client::RegistryClient;
+use quorate_types::Error;
+use tonic::{Request, Response, Status};
 
-use crate::driver::call::Calls;
+use crate::driver::call::{Calls, Repeat, timed};
+use crate::driver::channel::Channel;
+use crate::driver::connection::Connection;
 use crate::driver::dialer::Dialer;
 use crate::driver::tls_outage::is_tls_failure;
 use crate::engine::promotion::Site;
+use crate::error::Operation;
 use crate::{Builder, Client};
 
 /// How long a call waits for the primary before it tries the backup too.
 const PRIMARY_HEAD_START: Duration = Duration::from_secs(1);
+
+pub(crate) type Registry = RegistryClient<Channel>;
 
 impl Builder {
     /// The servers of a standby cluster, written like [`endpoints`](Self::endpoints). The client registers in both
@@ -85,9 +93,28 @@ impl Client {
             Error::new(primary.code(), message)
         })
     }
+
+    /// Sends a repeatable request to the registry of either cluster. It needs no quorum.
+    pub(crate) async fn ask_registry<R: Clone, T, F>(
+        &self,
+        verb: &'static str,
+        request: R,
+        send: impl Fn(Registry, Request<R>) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<Response<T>, Status>>,
+    {
+        let attempt = |connection: Arc<Connection>, time| {
+            let registry = RegistryClient::new(connection.channel());
+            send(registry, timed(request.clone(), time))
+        };
+        let operation = Operation::plain(verb).without_quorum();
+        let call = |calls: Calls| async move { calls.call(operation, Repeat::Safe, attempt).await };
+        Box::pin(self.call_either(call)).await
+    }
 }
 
 /// Whether the cluster has not decided the call. A failed handshake may be the fault of its certificate.
 fn is_outage(error: &Error) -> bool {
-    matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) || is_tls_failure(error)
+    crate::error::is_outage(error) || is_tls_failure(error)
 }

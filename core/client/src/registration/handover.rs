@@ -8,15 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use quorate_proto::v1;
-use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_types::worker::{PLACEHOLDER, WorkerId};
 use quorate_types::{Error, InstanceStatus};
 
 use super::Registered;
+use crate::backup::Registry;
 use crate::client::Client;
-use crate::driver::call::{Repeat, timed};
-use crate::driver::connection::Connection;
-use crate::error::Operation;
 
 /// A placeholder expires by itself, so its removal must not hold up a worker for long.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,15 +40,12 @@ impl Registered {
             }),
             majority: false,
         };
-        let attempt = |connection: Arc<Connection>, time| {
-            let request = timed(request.clone(), time);
-            async move {
-                RegistryClient::new(connection.channel())
-                    .register(request)
-                    .await
-            }
-        };
-        self.call(attempt).await.map(drop)
+        let send =
+            |mut registry: Registry, request| async move { registry.register(request).await };
+        let inner = Arc::clone(&self.client);
+        let client = Client { inner };
+        client.ask_registry("hand over", request, send).await?;
+        Ok(())
     }
 
     /// Removes the placeholder that another worker has left, if there is one.
@@ -65,15 +59,12 @@ impl Registered {
             id,
             signature: None,
         };
-        let attempt = |connection: Arc<Connection>, time| {
-            let request = timed(request.clone(), time);
-            async move {
-                RegistryClient::new(connection.channel())
-                    .deregister(request)
-                    .await
-            }
-        };
-        let _ = tokio::time::timeout(REMOVAL_TIMEOUT, self.call(attempt)).await;
+        let send =
+            |mut registry: Registry, request| async move { registry.deregister(request).await };
+        let inner = Arc::clone(&self.client);
+        let client = Client { inner };
+        let removal = client.ask_registry("hand over", request, send);
+        let _ = tokio::time::timeout(REMOVAL_TIMEOUT, removal).await;
     }
 
     fn placeholder_id(&self) -> Option<String> {
@@ -85,21 +76,5 @@ impl Registered {
         };
         let worker = WorkerId::of(&name.1, address, "")?;
         (!worker.is_placeholder()).then(|| format!("{address}#{PLACEHOLDER}"))
-    }
-
-    async fn call<T, A>(
-        &self,
-        attempt: impl Fn(Arc<Connection>, Duration) -> A + Copy,
-    ) -> Result<T, Error>
-    where
-        A: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-    {
-        let client = Client {
-            inner: Arc::clone(&self.client),
-        };
-        let operation = Operation::plain("hand over").without_quorum();
-        let call = client
-            .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
-        Box::pin(call).await
     }
 }

@@ -2,17 +2,13 @@
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, UdpSocket};
-use std::sync::Arc;
 
 use quorate_proto::v1::LocateRequest;
-use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_types::Error;
 
+use crate::backup::Registry;
 use crate::client::Client;
-use crate::driver::call::{Repeat, timed};
-use crate::driver::connection::Connection;
 use crate::driver::connector::Route;
-use crate::error::Operation;
 
 impl Client {
     /// The client's [`route`](Self::route), with this host's address in the place of loopback if the cluster spans
@@ -37,13 +33,8 @@ impl Client {
     }
 
     async fn locate(&self) -> Result<Option<IpAddr>, Error> {
-        let attempt = |connection: Arc<Connection>, time| {
-            let mut registry = RegistryClient::new(connection.channel());
-            async move { registry.locate(timed(LocateRequest {}, time)).await }
-        };
-        let operation = Operation::plain("register").without_quorum();
-        let response = self
-            .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
+        let send = |mut registry: Registry, request| async move { registry.locate(request).await };
+        let response = self.ask_registry("register", LocateRequest {}, send);
         let host = response.await?.host.parse::<IpAddr>().ok();
         // Through a tunnel, the server is on another host.
         Ok(host.filter(|host| is_of_this_host(*host)))

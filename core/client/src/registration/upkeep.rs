@@ -2,19 +2,14 @@
 //! gone, and after its host has lost the published address.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_proto::v1::FindAbsentRequest;
-use quorate_proto::v1::registry_client::RegistryClient;
-use quorate_types::{Error, ServiceKey};
 
 use super::address;
 use super::host::is_of_this_host;
+use crate::backup::Registry;
 use crate::client::Client;
-use crate::driver::call::{Repeat, timed};
-use crate::driver::connection::Connection;
-use crate::error::Operation;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -56,30 +51,20 @@ impl Client {
 
     async fn reclaim_ids(&self) {
         for (service, owners) in self.inner.session.displaced() {
-            let absent = self.find_absent(&service, owners.keys().cloned().collect());
+            let request = FindAbsentRequest {
+                service: Some((&service).into()),
+                ids: owners.keys().cloned().collect(),
+            };
+            let send = |mut registry: Registry, request| async move {
+                registry.find_absent(request).await
+            };
+            let absent = self.ask_registry("register", request, send);
             // After a failure, the next round asks again.
-            for id in absent.await.unwrap_or_default() {
+            for id in absent.await.unwrap_or_default().ids {
                 if let Some(owner) = owners.get(&id) {
                     self.inner.session.reclaim(*owner);
                 }
             }
         }
-    }
-
-    async fn find_absent(
-        &self,
-        service: &ServiceKey,
-        ids: Vec<String>,
-    ) -> Result<Vec<String>, Error> {
-        let service = Some(service.into());
-        let request = &FindAbsentRequest { service, ids };
-        let attempt = |connection: Arc<Connection>, time| {
-            let mut registry = RegistryClient::new(connection.channel());
-            async move { registry.find_absent(timed(request.clone(), time)).await }
-        };
-        let operation = Operation::plain("register").without_quorum();
-        let response = self
-            .call_either(|calls| async move { calls.call(operation, Repeat::Safe, attempt).await });
-        Ok(response.await?.ids)
     }
 }
