@@ -32,7 +32,7 @@ pub struct Builder {
 }
 
 /// Checked options.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Options {
     /// `host:port` of each server, as given.
     pub(crate) endpoints: Vec<String>,
@@ -69,25 +69,11 @@ impl Default for Builder {
     fn default() -> Self {
         Self {
             options: Options {
-                endpoints: Vec::new(),
-                backup_endpoints: Vec::new(),
-                backup_credentials: None,
                 namespace: DEFAULT_NAMESPACE.to_owned(),
-                cache_dir: None,
-                has_default_cache: false,
-                majority: false,
-                selectors: HashMap::new(),
-                static_instances: HashMap::new(),
                 request_timeout: Self::REQUEST_TIMEOUT,
                 connect_timeout: Self::CONNECT_TIMEOUT,
-                balancer: BalancerConfig::default(),
                 client_name: concat!("quorate/", env!("CARGO_PKG_VERSION")).to_owned(),
-                identity: Identity::default(),
-                ignore_policies: false,
-                admit_without_policy: false,
-                is_for_sidecar: false,
-                tls: None,
-                authentication: Authentication::None,
+                ..Options::default()
             },
             security: Security::default(),
             has_namespace: false,

@@ -59,9 +59,7 @@ impl CallContext {
             baggage: baggage::merge("", &joined(headers, baggage::HEADER)),
             traceparent: joined(headers, TRACEPARENT),
             tracestate: joined(headers, TRACESTATE),
-            labels: BTreeMap::new(),
-            propagated: Vec::new(),
-            refused: None,
+            ..Self::default()
         }
     }
 

@@ -9,6 +9,7 @@ use quorate_balance::{CallKind, Hedges, Outcome};
 use super::ServiceHandle;
 use crate::notice::notice;
 
+#[derive(Default)]
 pub(crate) struct Hedging {
     hedges: Mutex<Hedges>,
     has_warned: AtomicBool,
@@ -22,13 +23,6 @@ pub(crate) struct Entrant {
 }
 
 impl Hedging {
-    pub(super) fn new() -> Self {
-        Self {
-            hedges: Mutex::new(Hedges::default()),
-            has_warned: AtomicBool::new(false),
-        }
-    }
-
     /// Notes the end of an attempt. Returns its latency for the balancer, which is 0 for a copy that lost.
     #[cold]
     pub(super) fn end(&self, entrant: &Entrant, outcome: Outcome, latency: Duration) -> Duration {

@@ -97,7 +97,7 @@ fn kernel_time(clock: ClockId) -> u64 {
 }
 
 /// When the instances were last known to be right.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Confirmed {
     /// Whenever the server was last heard.
     Live,
@@ -106,11 +106,12 @@ pub(crate) enum Confirmed {
     /// When an earlier run wrote them down.
     Written(SystemTime),
     /// Never: they are configured, or there are none.
+    #[default]
     Never,
 }
 
 /// A view as it is handed out, replaced as a whole.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Published {
     pub(crate) instances: InstanceList,
     pub(crate) departures: Arc<[Departed]>,
@@ -135,22 +136,6 @@ impl Published {
     /// Why the client may not discover the service.
     pub(crate) fn denial(&self) -> Option<&Error> {
         self.refused.as_ref().filter(|error| is_denial(error))
-    }
-
-    fn unknown() -> Self {
-        Self {
-            instances: InstanceList::default(),
-            departures: Arc::new([]),
-            state: None,
-            version: None,
-            complete: false,
-            confirmed: Confirmed::Never,
-            resyncs: 0,
-            refused: None,
-            unreachable: None,
-            is_outage: false,
-            closed: false,
-        }
     }
 }
 
@@ -199,13 +184,13 @@ impl Service {
             clock,
             balancer: RoutedBalancer::with_routes(balancer, None),
             traffic: Recorder::default(),
-            hedging: Hedging::new(),
+            hedging: Hedging::default(),
             partitioned: Partitioned::default(),
             routing: Mutex::new(Routing::default()),
             is_behind: AtomicBool::new(false),
             is_keyed: AtomicBool::new(false),
             policy: ArcSwapOption::empty(),
-            published: ArcSwap::from_pointee(Published::unknown()),
+            published: ArcSwap::default(),
             publications: watch::Sender::new(0),
             state: AtomicU8::new(UNKNOWN),
             used: AtomicU64::new(0),

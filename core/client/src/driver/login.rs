@@ -62,7 +62,7 @@ enum Rotation {
     Until(Instant),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct State {
     password: SecretString,
     token: Option<Arc<Token>>,
@@ -77,10 +77,7 @@ impl State {
     fn new(password: SecretString) -> Self {
         Self {
             password,
-            token: None,
-            short_lived: 0,
-            rejected: None,
-            stale: HashMap::new(),
+            ..Self::default()
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) struct Choice {
 }
 
 /// The servers and what is known of them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ServerSet {
     servers: Vec<Server>,
     /// Indexes of those of `servers` that are in use, shuffled.
@@ -79,10 +79,8 @@ impl ServerSet {
         Self {
             servers: (0..count).map(|_| Server::default()).collect(),
             order,
-            current: 0,
-            backoff: Backoff::default(),
-            pause_until: None,
             rng,
+            ..Self::default()
         }
     }
 

@@ -93,7 +93,7 @@ pub(crate) struct WatchSet {
     connected: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Watch {
     spec: WatchSpec,
     /// The first revision not delivered; 0 until the server has said what "now" is.
@@ -130,19 +130,13 @@ impl WatchSet {
         revision: i64,
         now: Instant,
     ) -> Option<Command> {
-        self.watches.insert(
-            watch,
-            Watch {
-                established: spec.continues_read,
-                spec,
-                next_revision: revision,
-                id: None,
-                parked: false,
-                logins: 0,
-                incomplete: Vec::new(),
-                progress: None,
-            },
-        );
+        let state = Watch {
+            established: spec.continues_read,
+            spec,
+            next_revision: revision,
+            ..Watch::default()
+        };
+        self.watches.insert(watch, state);
         self.create(watch, now)
     }
 

@@ -142,9 +142,8 @@ impl Recorder {
                 route: name.map(|name| name.route.to_string()).unwrap_or_default(),
                 subset: name.map(|name| name.subset.to_string()).unwrap_or_default(),
                 counts: Some(counts),
-                caller: None,
-                untrusted: false,
                 overflow: number == usize::from(SeriesId::OVERFLOW.0),
+                ..Default::default()
             })
         });
         edges.collect()

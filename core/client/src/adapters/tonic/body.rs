@@ -29,6 +29,7 @@ pub(super) struct Replayed {
     source: Arc<Mutex<Source>>,
 }
 
+#[derive(Default)]
 struct Source {
     rest: Body,
     /// What was read of it so far, if that is kept.
@@ -52,9 +53,7 @@ impl Replayed {
         let source = Source {
             rest: body,
             kept: keeps.then(Vec::new),
-            bytes: 0,
-            touched: false,
-            attempt: 0,
+            ..Source::default()
         };
         Self {
             source: Arc::new(Mutex::new(source)),

@@ -41,7 +41,7 @@ pub(crate) fn boot_time() -> BootTime {
 }
 
 /// The status of one lease. Once lost, it stays lost; once released, it cannot become lost.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LeaseStatus {
     /// `None` before the grant and after the release.
     term: Mutex<Option<Term>>,
@@ -64,12 +64,8 @@ struct Term {
 impl LeaseStatus {
     pub(crate) fn new(counters: Arc<Counters>) -> Arc<Self> {
         Arc::new(Self {
-            term: Mutex::new(None),
-            lost: CancellationToken::new(),
             counters,
-            guards: AtomicUsize::new(0),
-            has_revoker: AtomicBool::new(false),
-            patience: OnceLock::new(),
+            ..Self::default()
         })
     }
 

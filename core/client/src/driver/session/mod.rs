@@ -99,6 +99,7 @@ pub(crate) struct Shared {
 }
 
 /// What is behind the lock.
+#[derive(Default)]
 pub(crate) struct Core {
     pub(crate) engine: Sessions,
     answers: HashMap<Ticket, oneshot::Sender<Result<u64, Error>>>,
@@ -186,19 +187,8 @@ impl SessionDriver {
             shared: Arc::new(Shared {
                 core: Mutex::new(Core {
                     engine,
-                    answers: HashMap::new(),
-                    standings: HashMap::new(),
-                    leader_bound: HashMap::new(),
-                    displaced: HashSet::new(),
-                    located: HashMap::new(),
-                    outputs: Vec::new(),
-                    loads: Vec::new(),
-
-                    has_registered: false,
-
-                    last_number: 0,
                     random,
-                    closed: false,
+                    ..Core::default()
                 }),
                 wake: Notify::new(),
                 index: ArcSwap::default(),

@@ -59,8 +59,9 @@ pub(crate) enum Readiness {
 }
 
 /// The state of the session with the primary cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Contact {
+    #[default]
     Connecting,
     Live,
     Failed,
@@ -190,7 +191,7 @@ impl Entry {
 }
 
 /// The policy state of all services that the client uses.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Policies {
     entries: BTreeMap<ServiceKey, Entry>,
     /// How long `admit` waits for an unreachable server.
@@ -208,14 +209,8 @@ pub(crate) struct Policies {
 impl Policies {
     pub(crate) fn new(timeout: Duration) -> Self {
         Self {
-            entries: BTreeMap::new(),
             timeout,
-            waiting: Deadlines::default(),
-            head_starts: Deadlines::default(),
-            contact: Contact::Connecting,
-            changed: BTreeSet::new(),
-            unsaved: BTreeSet::new(),
-            retained: 0,
+            ..Self::default()
         }
     }
 

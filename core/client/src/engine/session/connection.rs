@@ -19,9 +19,10 @@ const SILENT_INTERVALS: u32 = 3;
 ///                            └──────── Broken ◄─────┴─────────────────┘ drained, rotated
 ///   any ──close──► Closed
 /// ```
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) enum Phase {
     /// Nothing is wanted from a server yet.
+    #[default]
     Idle,
     /// The driver looks for a server.
     Connecting,

@@ -44,7 +44,7 @@ mod tests;
 pub(crate) type Ticket = u64;
 
 /// What the engine is told once.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Settings {
     /// Random, and the same for the life of the process.
     pub(crate) client_id: String,
@@ -151,7 +151,7 @@ struct Closing {
 }
 
 /// The engine: see the module.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Session {
     settings: Settings,
     random: fastrand::Rng,
@@ -183,24 +183,7 @@ impl Session {
         Self {
             settings,
             random,
-            phase: Phase::Idle,
-            open_unsent: false,
-            resume_token: Bytes::new(),
-            cluster: None,
-            member_id: 0,
-            flapping: Backoff::default(),
-            last_request: 0,
-            requests: BTreeMap::new(),
-            answers_due: Deadlines::default(),
-            callers_due: Deadlines::default(),
-            registrations: Registrations::default(),
-            subscriptions: Subscriptions::default(),
-            governance: Governance::default(),
-            closing: None,
-            last_failure: None,
-            is_rejected: false,
-            outputs: Vec::new(),
-            counts: SessionCounts::default(),
+            ..Self::default()
         }
     }
 

@@ -13,18 +13,19 @@ use crate::engine::view::{Applied, Misfit, View};
 const ASK_AGAIN: Duration = Duration::from_secs(10);
 
 /// How a subscription stands on the present stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Standing {
     /// The disk is being read: what it holds may save a transfer.
     Loading,
     /// The server is to be told.
+    #[default]
     Unsent,
     /// It was told.
     Sent,
 }
 
 /// One followed service.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Subscription {
     pub(crate) view: View,
     /// Whether the server has answered for it on the present stream.
@@ -83,13 +84,8 @@ impl Subscriptions {
         };
         let subscription = Subscription {
             view: View::new(configured),
-            in_contact: false,
-            refused: None,
-            resyncs: 0,
-            lost_thread: false,
             standing,
-            cluster: None,
-            backoff: Backoff::default(),
+            ..Subscription::default()
         };
         self.services.insert(service.clone(), subscription);
         self.changed.insert(service.clone());

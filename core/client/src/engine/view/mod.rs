@@ -41,15 +41,16 @@ pub(crate) const SERVER_HEAD_START: Duration = Duration::from_millis(750);
 const DEPARTURES: usize = 1024;
 
 /// Where a mirror stands: revisions compare only within one epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Version {
     pub(crate) epoch: u64,
     pub(crate) revision: u64,
 }
 
 /// Where the view's content came from; a server's word replaces the others for good.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Origin {
+    #[default]
     Nothing,
     Disk,
     Server,
@@ -106,7 +107,7 @@ struct Kept {
 type Instances = BTreeMap<String, Arc<Instance>>;
 
 /// One service as this client knows it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct View {
     mirror: Instances,
     hash: ContentHash,
@@ -142,18 +143,8 @@ impl View {
             })
             .collect();
         let mut view = Self {
-            mirror: Instances::new(),
-            hash: ContentHash::default(),
-            version: None,
             kept,
-            tombstones: Tombstones::default(),
-            may_hide: false,
-            complete: false,
-            origin: Origin::Nothing,
-            hold: None,
-            offered: InstanceList::default(),
-            departures: Arc::new([]),
-            counts: GuardCounts::default(),
+            ..Self::default()
         };
         view.offer();
         view
@@ -249,21 +240,17 @@ impl View {
     /// The service as a snapshot, to be kept on disk. Its hash matches its instances only if they
     /// are exactly a server's, so one that was loaded is offered, but trusted as a base only then.
     pub(crate) fn to_snapshot(&self) -> v1::ServiceSnapshot {
-        let version = self.version.unwrap_or(Version {
-            epoch: 0,
-            revision: 0,
-        });
+        let version = self.version.unwrap_or_default();
         v1::ServiceSnapshot {
-            service: None,
             version: Some(v1::ViewVersion {
                 epoch: version.epoch,
                 revision: version.revision,
                 content_hash: self.hash.value(),
             }),
             instances: self.offered.iter().map(|i| (&**i).into()).collect(),
-            removed: Vec::new(),
+
             complete: self.complete() && self.version.is_some(),
-            absent_reason: 0,
+
             ..Default::default()
         }
     }

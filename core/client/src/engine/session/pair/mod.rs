@@ -44,7 +44,7 @@ pub(crate) struct Shown<'a> {
 }
 
 /// The client's sessions with its primary cluster and any backup cluster.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Sessions {
     pub(crate) primary: Session,
     backup: Option<Box<Backup>>,

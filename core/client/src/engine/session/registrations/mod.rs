@@ -69,7 +69,7 @@ struct InFlight {
     owner: Owner,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Entry {
     owner: Owner,
     /// `None`: to be deregistered.
@@ -474,15 +474,7 @@ impl Entry {
     fn new(owner: Owner) -> Self {
         Self {
             owner,
-            wanted: None,
-            version: 0,
-            acknowledged: 0,
-            in_flight: None,
-            sent: false,
-            is_displaced: false,
-            accepted: None,
-            waiting: Vec::new(),
-            backoff: Backoff::default(),
+            ..Self::default()
         }
     }
 
