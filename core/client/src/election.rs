@@ -274,9 +274,9 @@ impl Observer {
 
     async fn look(&mut self) -> Result<(), Error> {
         let request = oldest(&self.prefix);
-        // Only a client that has been served waits for its certificate to be renewed.
-        let (inner, was_served) = (&self.inner, self.seen != 0);
-        let result = retry_if(true, was_served, inner, || range(&inner.calls, &request)).await?;
+        // The first read reports a TLS failure at once.
+        let (inner, is_first) = (&self.inner, self.seen == 0);
+        let result = retry_if(true, !is_first, inner, || range(&inner.calls, &request)).await?;
         self.seen = result.revision;
         match result.kvs.into_iter().next() {
             Some(kv) => self.show(kv.into()),

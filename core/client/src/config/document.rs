@@ -374,7 +374,8 @@ impl<'a> Listener<'a> {
     fn description(&self) -> ConfigListener {
         let client = &self.subscriber.client;
         let (core, mut bytes) = (client.inner.session.shared.core.lock(), 0);
-        let registered = core.engine.primary.wanted_instances().take(MAX_INSTANCES);
+        let wanted = core.engine.primary.registrations.wanted_instances();
+        let registered = wanted.take(MAX_INSTANCES);
         let instances = registered.map(|(service, instance)| ConfigInstance {
             service: Some(service.into()),
             instance: Some(instance.into()),

@@ -245,12 +245,6 @@ impl Servers {
         }
     }
 
-    /// The same, for a stream.
-    pub(crate) async fn channel_after_backoff(&self, longest: Duration) -> (ServerId, Channel) {
-        let (server, connection) = self.connection_after_backoff(longest).await;
-        (server, connection.channel())
-    }
-
     /// Reads the status of a call to this server. A rejection is not final while another server, or a new connection with
     /// a renewed certificate, may accept the client.
     pub(crate) fn failure(&self, server: ServerId, channel: &Channel, status: &Status) -> Failure {

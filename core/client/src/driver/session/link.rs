@@ -5,8 +5,8 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::stream::BoxStream;
-use futures::{StreamExt, TryStreamExt};
 use quorate_proto::v1;
 use quorate_proto::v1::registry_client::RegistryClient;
 use quorate_types::ErrorCode;
@@ -16,6 +16,7 @@ use tonic::Status;
 
 use crate::driver::call::MAX_ANSWER;
 use crate::driver::channel::{Channel, StreamLogin};
+use crate::driver::duplex::inbound;
 use crate::driver::servers::{ServerId, Servers};
 use crate::driver::silence::Awaiting;
 
@@ -66,7 +67,8 @@ impl Link {
     /// The same, with a pause of at most `longest`.
     pub(super) fn search_within(servers: Servers, longest: Duration) -> Self {
         Self::Searching(Box::pin(async move {
-            servers.channel_after_backoff(longest).await
+            let (server, connection) = servers.connection_after_backoff(longest).await;
+            (server, connection.channel())
         }))
     }
 
@@ -75,16 +77,13 @@ impl Link {
         let _awaiting = channel.awaiting();
         let (channel, login) = channel.for_stream();
         let mut client = RegistryClient::new(channel).max_decoding_message_size(MAX_ANSWER);
-        let call = async move {
-            let response = client.session(ReceiverStream::new(requests)).await?;
-            Ok::<_, Status>(response.into_inner())
-        };
+        let call = async move { client.session(ReceiverStream::new(requests)).await };
         Self::Open {
             server,
             login,
             _awaiting,
             outgoing,
-            incoming: futures::stream::once(call).try_flatten().boxed(),
+            incoming: inbound(call),
         }
     }
 

@@ -138,14 +138,11 @@ impl SessionDriver {
             obeys_policies: !options.ignore_policies,
             is_for_sidecar: options.is_for_sidecar,
         };
-        let configured = options
-            .static_instances
-            .iter()
-            .map(|(name, instances)| {
-                let key = ServiceKey::new(&options.namespace, name)?;
-                Ok((key, instances.clone()))
-            })
-            .collect::<Result<_, Error>>()?;
+        let mut configured = HashMap::new();
+        for (name, instances) in &options.static_instances {
+            let key = ServiceKey::new(&options.namespace, name)?;
+            configured.insert(key, instances.clone());
+        }
         let discovery = DiscoveryOptions {
             configured,
             balancer: options.balancer.clone(),
@@ -159,20 +156,10 @@ impl SessionDriver {
         );
         engine.identify(&options.identity.to_wire());
         let identity = options.identity.clone();
-        let driver = Self::new(
-            engine,
-            discovery,
-            identity,
-            Disk::of(options),
-            random.fork(),
-        );
-        let task = Task::new(
-            Arc::clone(&driver.shared),
-            sites,
-            closing,
-            options.request_timeout,
-            random,
-        );
+        let disk = Disk::of(options);
+        let driver = Self::new(engine, discovery, identity, disk, random.fork());
+        let shared = Arc::clone(&driver.shared);
+        let task = Task::new(shared, sites, closing, options.request_timeout, random);
         Ok((driver, task))
     }
 
@@ -215,11 +202,8 @@ impl SessionDriver {
         }
         let mut balancer = self.shared.options.balancer.clone();
         balancer.seed = core.random.u64(..);
-        let service = Arc::new(Service::new(
-            key.clone(),
-            Arc::clone(&self.shared.clock),
-            balancer,
-        ));
+        let clock = Arc::clone(&self.shared.clock);
+        let service = Arc::new(Service::new(key.clone(), clock, balancer));
         self.shared.route(&core, &service);
         let mut index = HashMap::clone(&index);
         index.insert(key.name().into(), Arc::clone(&service));
@@ -251,30 +235,27 @@ impl SessionDriver {
     pub(crate) fn count(&self, metrics: &mut Metrics) {
         let services = self.shared.services();
         let core = self.shared.core.lock();
-        let session = core.engine.primary.counts();
-        let resyncs = core.engine.primary.resync_counts();
+        let session = core.engine.primary.counts;
+        let resyncs = core.engine.primary.subscriptions.counts;
         core.engine.count(&mut metrics.backup);
         metrics.sessions_opened = session.opened;
         metrics.sessions_resumed = session.resumed;
         metrics.sessions_broken = session.broken;
         metrics.heartbeats = session.heartbeats;
-        metrics.registrations = core.engine.primary.registered() as u64;
+        metrics.registrations = core.engine.primary.registrations.wanted() as u64;
         metrics.resyncs = resyncs.resyncs;
         metrics.hash_mismatches = resyncs.hash_mismatches;
         for service in services.values() {
             metrics.picks += service.balancer.picks();
-            let Some(subscription) = core.engine.primary.subscription(&service.key) else {
+            let Some(subscription) = core.engine.primary.subscriptions.get(&service.key) else {
                 continue;
             };
             let guards = subscription.view.counts();
             metrics.empties_refused += guards.empties_refused;
             metrics.shrinks_held += guards.shrinks_held;
             let counts = &mut metrics.services;
-            *match core
-                .engine
-                .shown(&service.key)
-                .and_then(|shown| shown.state)
-            {
+            let shown = core.engine.shown(&service.key);
+            *match shown.and_then(|shown| shown.state) {
                 None => &mut counts.unknown,
                 Some(CacheState::Live) => &mut counts.live,
                 Some(CacheState::Stale) => &mut counts.stale,

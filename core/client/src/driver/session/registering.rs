@@ -26,9 +26,7 @@ impl SessionDriver {
         located: Option<(Wildcard, IpAddr)>,
     ) -> Result<(Arc<Standing>, u64), Error> {
         let name = Name::new((service, instance.id.clone()));
-        let (standing, waiting) = {
-            let mut core = self.shared.core.lock();
-            let (ticket, answer) = core.ticket()?;
+        let (mut waiting, standing) = self.ask(|core, now, ticket| {
             core.last_number += 1;
             let owner = core.last_number;
             let standing = Arc::new(Standing::new(Arc::clone(&name), owner, hold));
@@ -37,21 +35,13 @@ impl SessionDriver {
             }
             core.located.extend(located.map(|located| (owner, located)));
             core.standings.insert(owner, Arc::downgrade(&standing));
-            self.shared.identify(&mut core, &name.0, &instance);
-            let now = now();
+            self.shared.identify(core, &name.0, &instance);
             core.engine.change(now, &name, ticket, |primary| {
                 primary.register(now, &name.0, instance, owner, ticket);
             });
-            core.settle();
-            let waiting = Waiting {
-                driver: self.clone(),
-                ticket,
-                answer: Some(answer),
-                withdraw: Some(Arc::clone(&standing)),
-            };
-            (standing, waiting)
-        };
-        self.shared.wake.notify_one();
+            standing
+        })?;
+        waiting.withdraw = Some(Arc::clone(&standing));
         let answer = waiting.wait().await;
         if answer.is_err() {
             self.shared.core.lock().forget(standing.owner);
@@ -67,39 +57,34 @@ impl SessionDriver {
         standing: &Standing,
         update: InstanceUpdate,
     ) -> Result<u64, Error> {
-        self.ask(|core, now, ticket| {
+        let (waiting, ()) = self.ask(|core, now, ticket| {
             core.withdraw_former_leaders(now);
             let name = standing.name();
             core.engine.change(now, &name, ticket, |primary| {
                 primary.update(now, &name, standing.owner, update, ticket);
             });
-        })?
-        .wait()
-        .await
+        })?;
+        waiting.wait().await
     }
 
     /// Ends a registration and waits until a server knows.
     pub(crate) async fn deregister(&self, standing: &Standing) -> Result<(), Error> {
         self.note_former(&standing.name());
-        self.ask(|core, now, ticket| {
+        let (waiting, ()) = self.ask(|core, now, ticket| {
             core.forget(standing.owner);
             let name = standing.name();
             core.engine.change(now, &name, ticket, |primary| {
                 primary.deregister(now, &name, standing.owner, Some(ticket));
             });
-        })?
-        .wait()
-        .await?;
-        Ok(())
+        })?;
+        waiting.wait().await.map(drop)
     }
 
     /// A registration with all its updates, unless it has ended.
     pub(crate) fn instance(&self, standing: &Standing) -> Option<Instance> {
         let core = self.shared.core.lock();
-        core.engine
-            .primary
-            .instance(&standing.name(), standing.owner)
-            .cloned()
+        let (registrations, name) = (&core.engine.primary.registrations, standing.name());
+        registrations.instance(&name, standing.owner).cloned()
     }
 
     /// The registrations that end with this leadership.
@@ -114,7 +99,8 @@ impl SessionDriver {
     /// Records the result of a registration's health check, and wakes the session's task.
     pub(crate) fn set_health(&self, standing: &Standing, healthy: bool) {
         let mut core = self.shared.core.lock();
-        (core.engine.primary).set_health(&standing.name(), standing.owner, healthy);
+        let registrations = &mut core.engine.primary.registrations;
+        registrations.set_health(&standing.name(), standing.owner, healthy);
         self.shared.wake.notify_one();
     }
 
@@ -141,7 +127,8 @@ impl SessionDriver {
         let mut core = self.shared.core.lock();
         core.displaced.remove(&owner);
         if let Some(standing) = core.standing(owner) {
-            core.engine.primary.reclaim(&standing.name(), owner);
+            let registrations = &mut core.engine.primary.registrations;
+            registrations.reclaim(&standing.name(), owner);
         }
         self.shared.wake.notify_one();
     }
@@ -160,12 +147,11 @@ impl SessionDriver {
             let Some(standing) = core.standing(owner) else {
                 continue;
             };
-            let (primary, name) = (&mut core.engine.primary, standing.name());
-            if let Some(mut instance) = primary.instance(&name, owner).cloned() {
+            let (registrations, name) = (&mut core.engine.primary.registrations, standing.name());
+            if let Some(mut instance) = registrations.instance(&name, owner).cloned() {
                 wildcard.move_to(host, &mut instance);
-                standing
-                    .name
-                    .store(primary.relocate(&name, owner, instance));
+                let name = registrations.relocate(&name, owner, instance);
+                standing.name.store(name);
                 core.located.insert(owner, (wildcard, host));
             }
         }
@@ -198,19 +184,23 @@ impl SessionDriver {
         }
     }
 
-    fn ask(&self, question: impl FnOnce(&mut Core, Instant, Ticket)) -> Result<Waiting, Error> {
+    fn ask<T>(
+        &self,
+        question: impl FnOnce(&mut Core, Instant, Ticket) -> T,
+    ) -> Result<(Waiting, T), Error> {
         let mut core = self.shared.core.lock();
         let (ticket, answer) = core.ticket()?;
-        question(&mut core, now(), ticket);
+        let asked = question(&mut core, now(), ticket);
         core.settle();
         drop(core);
         self.shared.wake.notify_one();
-        Ok(Waiting {
+        let waiting = Waiting {
             driver: self.clone(),
             ticket,
             answer: Some(answer),
             withdraw: None,
-        })
+        };
+        Ok((waiting, asked))
     }
 }
 

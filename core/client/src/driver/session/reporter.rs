@@ -132,10 +132,8 @@ impl Reporter {
 /// A middleware does not know which instance a request was sent to, so all count for the client's first one.
 fn served(provider: &Provider, sessions: &Sessions) -> Option<v1::InstanceTraffic> {
     let counts = provider.served.take()?;
-    let registered = sessions
-        .primary
-        .wanted_instances()
-        .find(|(service, _)| **service == provider.key);
+    let mut wanted = sessions.primary.registrations.wanted_instances();
+    let registered = wanted.find(|(service, _)| **service == provider.key);
     let id = registered.map(|(_, instance)| instance.id.clone());
     let id = id.or_else(|| provider.former_instance.lock().clone())?;
     Some(v1::InstanceTraffic {

@@ -108,7 +108,7 @@ impl SiteStream {
                     let wait = u64::from(advice.after_ms)
                         + u64::from(self.random.u32(..=advice.within_ms));
                     let servers = self.servers.clone();
-                    let member_id = shared.core.lock().engine.session(self.site).member_id();
+                    let member_id = shared.core.lock().engine.session(self.site).member_id;
                     self.moving.spawn(async move {
                         sleep(Duration::from_millis(wait)).await;
                         servers.reach_other(server, member_id, &advice.to).await

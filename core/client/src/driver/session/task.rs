@@ -194,25 +194,18 @@ impl Task {
             self.unreachable = unreachable.map(Arc::from);
         }
         let services = self.shared.services();
+        let read =
+            |service: &Arc<Service>| Some((service.clone(), self.read(core, service, closed)?));
         if turned || closed {
-            return services
-                .values()
-                .filter_map(|service| {
-                    Some((Arc::clone(service), self.read(core, service, closed)?))
-                })
-                .collect();
+            return services.values().filter_map(read).collect();
         }
-        let changed: BTreeSet<&ServiceKey> = outputs
-            .iter()
-            .filter_map(|(_, output)| match output {
-                Output::Changed(service) => Some(service),
-                _ => None,
-            })
-            .collect();
+        let changed = outputs.iter().filter_map(|(_, output)| match output {
+            Output::Changed(service) => Some(service),
+            _ => None,
+        });
+        let changed = BTreeSet::from_iter(changed).into_iter();
         changed
-            .into_iter()
-            .filter_map(|key| services.get(key.name()))
-            .filter_map(|service| Some((Arc::clone(service), self.read(core, service, closed)?)))
+            .filter_map(|key| read(services.get(key.name())?))
             .collect()
     }
 
@@ -295,7 +288,7 @@ impl Task {
             self.slow_loads.clear();
             return;
         }
-        let loading = core.engine.primary.loading();
+        let loading = core.engine.primary.subscriptions.loading();
         for service in loading.intersection(&self.slow_loads) {
             tracing::warn!(%service, "reading the cache directory timed out; querying the server instead");
             core.engine.primary.loaded(service, None);
@@ -417,7 +410,16 @@ mod tests {
         });
         let service = ServiceKey::new("", "web").unwrap();
         driver.follow(service.clone()).unwrap();
-        let loading = || driver.shared.core.lock().engine.primary.loading();
+        let loading = || {
+            driver
+                .shared
+                .core
+                .lock()
+                .engine
+                .primary
+                .subscriptions
+                .loading()
+        };
         task.tick();
         assert!(loading().contains(&service), "it has its time");
         task.tick();

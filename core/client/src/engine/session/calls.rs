@@ -1,6 +1,5 @@
 //! What callers want of the session.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use quorate_proto::v1;
@@ -41,30 +40,6 @@ impl Session {
         self.settle();
     }
 
-    /// The instances that the program wants registered.
-    pub(crate) fn wanted_instances(&self) -> impl Iterator<Item = (&ServiceKey, &Instance)> {
-        self.registrations.wanted_instances()
-    }
-
-    pub(crate) fn instance(&self, name: &Name, owner: Owner) -> Option<&Instance> {
-        self.registrations.instance(name, owner)
-    }
-
-    /// What a check of a registration has found.
-    pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
-        self.registrations.set_health(name, owner, healthy);
-    }
-
-    /// See [`Registrations::reclaim`](super::registrations::Registrations::reclaim).
-    pub(crate) fn reclaim(&mut self, name: &Name, owner: Owner) {
-        self.registrations.reclaim(name, owner);
-    }
-
-    /// See [`Registrations::relocate`](super::registrations::Registrations::relocate).
-    pub(crate) fn relocate(&mut self, former: &Name, owner: Owner, instance: Instance) -> Name {
-        self.registrations.relocate(former, owner, instance)
-    }
-
     /// Ends a registration.
     pub(crate) fn deregister(
         &mut self,
@@ -101,11 +76,6 @@ impl Session {
     pub(crate) fn leave(&mut self, service: &ServiceKey) {
         self.subscriptions.leave(service);
         self.settle();
-    }
-
-    /// Services for which [`loaded`](Self::loaded) is still awaited.
-    pub(crate) fn loading(&self) -> BTreeSet<ServiceKey> {
-        self.subscriptions.loading()
     }
 
     /// What the disk had of a service. May come late, after one that said it had nothing.

@@ -26,7 +26,7 @@ use self::connection::{Phase, Verdict};
 use self::deadlines::Deadlines;
 use self::governance::Governance;
 use self::registrations::{Name, Notice, Registrations};
-use self::subscriptions::{ResyncCounts, Subscription, Subscriptions};
+use self::subscriptions::Subscriptions;
 
 mod calls;
 mod connection;
@@ -159,23 +159,24 @@ pub(crate) struct Session {
     /// Whether `Open` is still to be pulled on the present stream.
     open_unsent: bool,
     resume_token: Bytes,
-    cluster: Option<u64>,
-    member_id: u64,
+    pub(crate) cluster: Option<u64>,
+    /// The member that last opened a session.
+    pub(crate) member_id: u64,
     /// Against sessions that open and break at once; connecting has a backoff of its own.
     flapping: Backoff,
     last_request: u64,
     requests: BTreeMap<u64, Request>,
     answers_due: Deadlines<u64>,
     callers_due: Deadlines<Ticket>,
-    registrations: Registrations,
-    subscriptions: Subscriptions,
+    pub(crate) registrations: Registrations,
+    pub(crate) subscriptions: Subscriptions,
     governance: Governance,
     closing: Option<Closing>,
     last_failure: Option<String>,
     /// Whether the last stream was rejected, and no caller has come since.
     is_rejected: bool,
     outputs: Vec<Output>,
-    counts: SessionCounts,
+    pub(crate) counts: SessionCounts,
 }
 
 impl Session {
@@ -287,7 +288,7 @@ impl Session {
                 Some(Request::Registration(name, version)) => {
                     self.registrations.unanswered(&name, version);
                 }
-                Some(Request::Subscription(service)) => self.subscriptions.unanswered(&service),
+                Some(Request::Subscription(service)) => self.subscriptions.send_again(&service),
                 Some(Request::PolicyWatch(service)) => self.governance.watch(&service),
                 Some(Request::Close) | None => {}
             }
@@ -337,40 +338,12 @@ impl Session {
 
     // === What can be looked at ===
 
-    /// A followed service.
-    pub(crate) fn subscription(&self, service: &ServiceKey) -> Option<&Subscription> {
-        self.subscriptions.get(service)
-    }
-
-    /// The cluster that last answered.
-    pub(crate) fn cluster(&self) -> Option<u64> {
-        self.cluster
-    }
-
-    /// The member that last opened a session.
-    pub(crate) fn member_id(&self) -> u64 {
-        self.member_id
-    }
-
     /// Why there is no server, if there is none and one was tried.
     pub(crate) fn last_failure(&self) -> Option<&str> {
         match self.phase {
             Phase::Live(_) => None,
             _ => self.last_failure.as_deref(),
         }
-    }
-
-    pub(crate) fn counts(&self) -> SessionCounts {
-        self.counts
-    }
-
-    pub(crate) fn resync_counts(&self) -> ResyncCounts {
-        self.subscriptions.counts()
-    }
-
-    /// Registrations wanted.
-    pub(crate) fn registered(&self) -> usize {
-        self.registrations.wanted()
     }
 
     // === Inside ===

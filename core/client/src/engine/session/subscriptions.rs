@@ -65,7 +65,7 @@ pub(crate) struct Subscriptions {
     ended: BTreeSet<ServiceKey>,
     /// Views whose content or standing changed since last asked.
     changed: BTreeSet<ServiceKey>,
-    counts: ResyncCounts,
+    pub(crate) counts: ResyncCounts,
 }
 
 impl Subscriptions {
@@ -259,11 +259,6 @@ impl Subscriptions {
         }
     }
 
-    /// The server did not answer a subscription in time.
-    pub(crate) fn unanswered(&mut self, service: &ServiceKey) {
-        self.send_again(service);
-    }
-
     /// Everything the server knows of a service.
     pub(crate) fn snapshot(
         &mut self,
@@ -414,12 +409,7 @@ impl Subscriptions {
         std::mem::take(&mut self.changed)
     }
 
-    /// Counts of what went wrong.
-    pub(crate) fn counts(&self) -> ResyncCounts {
-        self.counts
-    }
-
-    fn send_again(&mut self, service: &ServiceKey) {
+    pub(crate) fn send_again(&mut self, service: &ServiceKey) {
         if let Some(subscription) = self.services.get_mut(service)
             && subscription.standing == Standing::Sent
         {

@@ -322,8 +322,8 @@ impl Backup {
 
     /// Starts, updates or ends the merge of a service.
     fn merge(&mut self, now: Instant, primary: &Session, service: &ServiceKey) {
-        let ours = self.session.subscription(service);
-        let Some((primary, backup)) = primary.subscription(service).zip(ours) else {
+        let ours = self.session.subscriptions.get(service);
+        let Some((primary, backup)) = primary.subscriptions.get(service).zip(ours) else {
             return;
         };
         let needs_backup = match self.primary {
@@ -350,6 +350,6 @@ impl Backup {
 }
 
 fn is_filling(session: &Session, service: &ServiceKey) -> bool {
-    let subscription = session.subscription(service);
+    let subscription = session.subscriptions.get(service);
     subscription.is_some_and(|subscription| subscription.view.is_filling())
 }

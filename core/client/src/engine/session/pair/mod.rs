@@ -196,7 +196,7 @@ impl Sessions {
     }
 
     pub(crate) fn shown(&self, service: &ServiceKey) -> Option<Shown<'_>> {
-        let primary = self.primary.subscription(service)?;
+        let primary = self.primary.subscriptions.get(service)?;
         let shown = Shown {
             instances: primary.view.instances(),
             departures: primary.view.departures(),
@@ -209,7 +209,7 @@ impl Sessions {
         let Some(backup) = &self.backup else {
             return Some(shown);
         };
-        let other = backup.session.subscription(service)?;
+        let other = backup.session.subscriptions.get(service)?;
         Some(match backup.merges.get(service) {
             Some(merge) => merge.shown(primary, other),
             None if backup.withholds(service, &primary.view) => Shown {
@@ -229,11 +229,11 @@ impl Sessions {
         if let Some(backup) = &self.backup
             && let Some(merge) = backup.merges.get(service)
         {
-            let cluster = self.primary.cluster().or(backup.session.cluster())?;
+            let cluster = self.primary.cluster.or(backup.session.cluster)?;
             return Some((cluster, merge.to_snapshot()));
         }
-        let view = &self.primary.subscription(service)?.view;
-        Some((self.primary.cluster()?, view.to_snapshot()))
+        let view = &self.primary.subscriptions.get(service)?.view;
+        Some((self.primary.cluster?, view.to_snapshot()))
     }
 
     /// Why no cluster is connected, once each has been tried.

@@ -37,6 +37,7 @@ pub(crate) type Owner = u64;
 
 /// A registration's name: the service and the instance id.
 pub(crate) type Name = Arc<(ServiceKey, String)>;
+type Entries = BTreeMap<Name, Entry>;
 
 /// Changes to a registration; absent fields stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -102,7 +103,7 @@ struct Caller {
 /// All registrations of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Registrations {
-    entries: BTreeMap<Name, Entry>,
+    entries: Entries,
     /// Those with something to send.
     unsent: BTreeSet<Name>,
     /// Those refused, until they are tried again.
@@ -170,8 +171,7 @@ impl Registrations {
 
     /// Sends a displaced registration again.
     pub(crate) fn reclaim(&mut self, name: &Name, owner: Owner) {
-        if let Some(entry) = self.entries.get_mut(name)
-            && entry.owner == owner
+        if let Some(entry) = owned(&mut self.entries, name, owner)
             && std::mem::take(&mut entry.is_displaced)
         {
             notice!(
@@ -215,10 +215,7 @@ impl Registrations {
         update: InstanceUpdate,
         ticket: Ticket,
     ) {
-        let wanted = self
-            .entries
-            .get_mut(name)
-            .filter(|entry| entry.owner == owner)
+        let wanted = owned(&mut self.entries, name, owner)
             .and_then(|entry| entry.wanted.clone().map(|wanted| (entry, wanted)));
         let Some((entry, wanted)) = wanted else {
             let error = Error::new(
@@ -232,15 +229,9 @@ impl Registrations {
             return;
         };
         let mut instance = Instance::clone(&wanted);
-        if let Some(status) = update.status {
-            instance.status = status;
-        }
-        if let Some(weight) = update.weight {
-            instance.weight = weight;
-        }
-        if let Some(metadata) = update.metadata {
-            instance.metadata = metadata;
-        }
+        instance.status = update.status.unwrap_or(instance.status);
+        instance.weight = update.weight.unwrap_or(instance.weight);
+        instance.metadata = update.metadata.unwrap_or(instance.metadata);
         if entry.is_displaced {
             // It may return, and must then not be up if it is draining.
             entry.want(Some(Arc::new(instance)));
@@ -262,10 +253,7 @@ impl Registrations {
 
     /// Changes the status of what `owner` registered, if a check says so. Nobody waits for that.
     pub(crate) fn set_health(&mut self, name: &Name, owner: Owner, healthy: bool) {
-        let entry = self
-            .entries
-            .get_mut(name)
-            .filter(|entry| entry.owner == owner);
+        let entry = owned(&mut self.entries, name, owner);
         let Some((wanted, entry)) = entry.and_then(|entry| Some((entry.wanted.clone()?, entry)))
         else {
             return;
@@ -286,11 +274,7 @@ impl Registrations {
     /// Ends what `owner` registered; does nothing if it is another's by now.
     pub(crate) fn deregister(&mut self, name: &Name, owner: Owner, ticket: Option<Ticket>) {
         self.confirmed.remove(&owner);
-        let entry = self
-            .entries
-            .get_mut(name)
-            .filter(|entry| entry.owner == owner);
-        let Some(entry) = entry else {
+        let Some(entry) = owned(&mut self.entries, name, owner) else {
             self.answer(ticket, Ok(0));
             return;
         };
@@ -437,12 +421,10 @@ impl Registrations {
         let Some(entry) = self.entries.get_mut(name) else {
             return;
         };
-        let (answered, waiting) = std::mem::take(&mut entry.waiting)
-            .into_iter()
-            .partition(|(wanted, _)| *wanted <= version);
-        entry.waiting = waiting;
-        let answered: Vec<(u64, Ticket)> = answered;
-        for (_, ticket) in answered {
+        let answered = entry
+            .waiting
+            .extract_if(.., |(wanted, _)| *wanted <= version);
+        for (_, ticket) in Vec::from_iter(answered) {
             self.answer(Some(ticket), answer.clone());
         }
     }
@@ -482,6 +464,11 @@ impl Entry {
         self.wanted = wanted;
         self.version += 1;
     }
+}
+
+/// The entry of `name`, unless another handle has taken it over.
+fn owned<'a>(entries: &'a mut Entries, name: &Name, owner: Owner) -> Option<&'a mut Entry> {
+    entries.get_mut(name).filter(|entry| entry.owner == owner)
 }
 
 fn displaced(name: &Name) -> Error {

@@ -221,14 +221,15 @@ impl Bench {
 
     /// The ids offered of a service.
     pub(super) fn ids(&self, name: &str) -> Vec<String> {
-        let subscription = self.session.subscription(&service(name)).unwrap();
+        let subscription = self.session.subscriptions.get(&service(name)).unwrap();
         let instances = subscription.view.instances();
         instances.iter().map(|i| i.id.clone()).collect()
     }
 
     pub(super) fn in_contact(&self, name: &str) -> bool {
         self.session
-            .subscription(&service(name))
+            .subscriptions
+            .get(&service(name))
             .unwrap()
             .in_contact
     }

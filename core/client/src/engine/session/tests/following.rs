@@ -50,7 +50,7 @@ impl Bench {
     }
 
     fn state(&self, name: &str) -> Option<CacheState> {
-        let subscription = self.session.subscription(&service(name)).unwrap();
+        let subscription = self.session.subscriptions.get(&service(name)).unwrap();
         subscription.view.state(subscription.in_contact)
     }
 }
@@ -108,7 +108,7 @@ fn a_gap_fetches_everything_soon_and_once() {
     bench.ack(&said[0], 0);
     bench.snapshot("web", 9, &["a", "b"]);
     assert_eq!(bench.ids("web"), ["a", "b"]);
-    let subscription = bench.session.subscription(&service("web")).unwrap();
+    let subscription = bench.session.subscriptions.get(&service("web")).unwrap();
     assert_eq!(subscription.resyncs, 1);
     let quiet = bench.pass(Duration::from_secs(30), true);
     assert!(shown(&quiet).iter().all(|command| command == "heartbeat"));
@@ -193,7 +193,7 @@ fn a_refused_subscription_is_told_and_tried_again() {
     bench.follow("web");
     let told = bench.pull();
     bench.refuse(&told[0], ErrorCode::PermissionDenied);
-    let subscription = bench.session.subscription(&service("web")).unwrap();
+    let subscription = bench.session.subscriptions.get(&service("web")).unwrap();
     assert_eq!(
         subscription.refused.as_ref().unwrap().code(),
         ErrorCode::PermissionDenied
@@ -204,7 +204,7 @@ fn a_refused_subscription_is_told_and_tried_again() {
         .find(|c| shown(std::slice::from_ref(*c)) == ["subscribe web"]);
     bench.ack(&again.unwrap().clone(), 0);
     bench.snapshot("web", 5, &["a"]);
-    let subscription = bench.session.subscription(&service("web")).unwrap();
+    let subscription = bench.session.subscriptions.get(&service("web")).unwrap();
     assert!(subscription.refused.is_none());
 }
 
@@ -247,7 +247,7 @@ fn what_is_no_longer_followed_is_unsubscribed() {
     bench.session.leave(&service("web"));
     assert_eq!(shown(&bench.pull()), ["unsubscribe web"]);
     bench.snapshot("web", 6, &["a", "b"]);
-    assert!(bench.session.subscription(&service("web")).is_none());
+    assert!(bench.session.subscriptions.get(&service("web")).is_none());
     bench.follow("web");
     assert_eq!(shown(&bench.pull()), ["subscribe web"]);
     bench.session.leave(&service("web"));

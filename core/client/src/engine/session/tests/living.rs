@@ -45,7 +45,7 @@ fn it_comes_back_with_its_token() {
     let open = bench.open(true);
     assert_eq!(&open.resume_token[..], b"token");
     assert_eq!(open.client_id, "client");
-    let counts = bench.session.counts();
+    let counts = bench.session.counts;
     assert_eq!((counts.opened, counts.resumed, counts.broken), (2, 1, 1));
 }
 
@@ -224,7 +224,7 @@ fn a_drained_server_is_left_and_given_its_time() {
     );
     assert!(bench.wants_server());
     assert!(bench.session.last_failure().unwrap().contains("upgrade"));
-    assert_eq!(bench.session.counts().broken, 0);
+    assert_eq!(bench.session.counts.broken, 0);
 }
 
 #[test]
@@ -258,7 +258,7 @@ fn with_several_servers_a_session_moves_at_a_random_age() {
             .abs_diff(*ages.iter().min().unwrap())
             > mean / 3
     );
-    assert_eq!(bench.session.counts().broken, 0);
+    assert_eq!(bench.session.counts.broken, 0);
 }
 
 #[test]

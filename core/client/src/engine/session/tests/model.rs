@@ -416,7 +416,12 @@ impl World {
 
     /// A view is never emptied without a reason for each that went.
     fn check(&mut self) {
-        let subscription = self.bench.session.subscription(&service("web")).unwrap();
+        let subscription = self
+            .bench
+            .session
+            .subscriptions
+            .get(&service("web"))
+            .unwrap();
         let view = &subscription.view;
         let offered: BTreeSet<String> = view.instances().iter().map(|i| i.id.clone()).collect();
         if offered.is_empty() {
@@ -453,7 +458,7 @@ proptest! {
             world.take(step);
         }
         world.heal();
-        let subscription = world.bench.session.subscription(&service("web")).unwrap();
+        let subscription = world.bench.session.subscriptions.get(&service("web")).unwrap();
         let view: Vec<Instance> =
             subscription.view.instances().iter().map(|i| Instance::clone(i)).collect();
         let truth: Vec<Instance> = world.server.instances.values().cloned().collect();
@@ -461,7 +466,7 @@ proptest! {
         prop_assert!(subscription.in_contact && subscription.view.complete());
         prop_assert_eq!(subscription.view.known(), Some(world.server.version()));
         let registered = world.server.held.clone().unwrap_or_default();
-        prop_assert_eq!(registered.len(), world.bench.session.registered());
+        prop_assert_eq!(registered.len(), world.bench.session.registrations.wanted());
         prop_assert!(registered.iter().all(|id| world.owners.contains_key(id)));
     }
 }

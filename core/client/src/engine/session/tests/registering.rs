@@ -159,7 +159,7 @@ fn a_refused_registration_is_forgotten() {
         "in case an earlier try came through"
     );
     bench.ack(&told[0], 0);
-    assert_eq!(bench.session.registered(), 0);
+    assert_eq!(bench.session.registrations.wanted(), 0);
     assert_eq!(bench.reopen(false), ["subscribe other 1"]);
 }
 
@@ -183,7 +183,7 @@ fn a_registration_that_is_denied_in_a_new_session_ends() {
     let told = bench.pull();
     bench.refuse(&told[0], ErrorCode::PermissionDenied);
     assert_eq!(bench.evicted(), Some((1, RemovalReason::Operator)));
-    assert_eq!(bench.session.registered(), 0);
+    assert_eq!(bench.session.registrations.wanted(), 0);
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn a_rejected_client_fails_its_callers_and_keeps_registrations_unless_that_is_fi
         bench.session.rejected(bench.now, &error, ends);
         assert_eq!(bench.answer(ticket), Some(Err(error)));
         assert_eq!(bench.evicted().is_some(), is_final);
-        assert_eq!(bench.session.registered(), usize::from(!is_final));
+        assert_eq!(bench.session.registrations.wanted(), usize::from(!is_final));
     }
 }
 
@@ -235,7 +235,7 @@ fn a_refusal_nobody_waits_for_is_tried_again_more_and_more_rarely() {
         waited.iter().sum::<Duration>() > Duration::from_secs(3),
         "{waited:?}"
     );
-    assert_eq!(bench.session.registered(), 1);
+    assert_eq!(bench.session.registrations.wanted(), 1);
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn out_of_time_means_withdrawn() {
     bench.pass(REQUEST_TIMEOUT, true);
     let error = bench.answer(ticket).unwrap().unwrap_err();
     assert_eq!(error.code(), ErrorCode::Timeout);
-    assert_eq!(bench.session.registered(), 0);
+    assert_eq!(bench.session.registrations.wanted(), 0);
     assert_eq!(bench.reopen(false), ["deregister a", "subscribe other 1"]);
 }
 
@@ -329,7 +329,7 @@ fn deregistering_what_is_anothers_by_now_does_nothing() {
         bench.answer(update).unwrap().unwrap_err().code(),
         ErrorCode::NotFound
     );
-    assert_eq!(bench.session.registered(), 1);
+    assert_eq!(bench.session.registrations.wanted(), 1);
     assert!(bench.answer(second).is_none());
 }
 
@@ -348,7 +348,7 @@ fn the_first_callers_timeout_is_not_the_second_ones() {
         .rfind(|c| shown(std::slice::from_ref(c)) == ["register a 2"]);
     bench.ack(&told.expect("still wanted"), 11);
     assert_eq!(bench.answer(second), Some(Ok(11)));
-    assert_eq!(bench.session.registered(), 1);
+    assert_eq!(bench.session.registrations.wanted(), 1);
 }
 
 #[test]
@@ -412,7 +412,7 @@ fn removed_on_purpose_while_an_update_is_under_way_it_is_not_left_behind() {
     let told = bench.pull();
     assert_eq!(shown(&told), ["deregister a"]);
     bench.ack(&told[0], 13);
-    assert_eq!(bench.session.registered(), 0);
+    assert_eq!(bench.session.registrations.wanted(), 0);
     assert_eq!(bench.reopen(false), ["subscribe other 1"]);
 }
 
@@ -475,7 +475,7 @@ fn an_eviction_older_than_the_registration_is_ignored() {
     let mut bench = registered();
     bench.evict("a", v1::RemovalReason::Operator, 9);
     assert_eq!(bench.evicted(), None);
-    assert_eq!(bench.session.registered(), 1);
+    assert_eq!(bench.session.registrations.wanted(), 1);
     bench.evict("unknown", v1::RemovalReason::Operator, 9);
 }
 
