@@ -129,10 +129,9 @@ impl Client {
         let (finish, abandon) = (CancellationToken::new(), CancellationToken::new());
         let (tasks, revocation) = (TaskTracker::new(), TaskTracker::new());
 
-        let (leases, queues) = LeaseKeeper::new();
         let last_calls = calls.with_gate(abandon.clone());
-        let (renew, revoke) = queues.start(&last_calls, closing.clone(), &leases, finish.clone());
-        tasks.spawn(renew);
+        let (leases, revoke) =
+            LeaseKeeper::start(&last_calls, &tasks, closing.clone(), finish.clone());
         revocation.spawn(revoke);
         let (watches, watching) = WatchHub::new(&calls);
         tasks.spawn(watching);

@@ -187,10 +187,16 @@ impl Failure {
 
     /// No answer within the time given to the attempt.
     pub(crate) fn no_answer(waited: Duration) -> Self {
+        let cause = format!("no response within {} ms", waited.as_millis());
+        Self::unknown(ErrorCode::Timeout, cause)
+    }
+
+    /// A failure after which the request may have taken effect.
+    pub(crate) fn unknown(code: ErrorCode, cause: String) -> Self {
         Self {
-            code: ErrorCode::Timeout,
+            code,
             reach: Reach::Unknown,
-            cause: format!("no response within {} ms", waited.as_millis()),
+            cause,
             retry_after: None,
             rejection: None,
         }
@@ -278,11 +284,9 @@ fn rejection(status: &Status) -> Option<(Rejection, String)> {
     {
         return Some((Rejection::Stale, explained(status.message())));
     }
-    std::iter::successors(status.source(), |&error| error.source()).find_map(|error| {
-        match error.downcast_ref::<TlsFailure>() {
-            Some(failure) => Some((Rejection::Tls, failure.0.clone())),
-            None => Some((*error.downcast_ref()?, status.message().to_owned())),
-        }
+    sources(status).find_map(|error| match error.downcast_ref::<TlsFailure>() {
+        Some(failure) => Some((Rejection::Tls, failure.0.clone())),
+        None => Some((*error.downcast_ref()?, status.message().to_owned())),
     })
 }
 
@@ -365,9 +369,8 @@ pub(crate) fn code_of_text(text: &str) -> Option<ErrorCode> {
 
 /// The code, and how far the request came, if this side and not the server made this status.
 fn transport_failure(status: &Status) -> Option<(ErrorCode, Reach)> {
-    let mut source = status.source();
-    source?;
-    while let Some(error) = source {
+    status.source()?;
+    for error in sources(status) {
         if error.is::<tonic::ConnectError>() {
             return Some((ErrorCode::Unavailable, Reach::NotTaken));
         }
@@ -388,20 +391,18 @@ fn transport_failure(status: &Status) -> Option<(ErrorCode, Reach)> {
         if error.is::<tonic::TimeoutExpired>() {
             return Some((ErrorCode::Timeout, Reach::Unknown));
         }
-        source = error.source();
     }
     Some((ErrorCode::Unavailable, Reach::Unknown))
 }
 
 /// The innermost error: "connection refused" says more than "transport error".
 pub(crate) fn root_cause(status: &Status) -> String {
-    let mut cause: Option<&dyn StdError> = status.source();
-    let mut text = status.message().to_owned();
-    while let Some(error) = cause {
-        text = error.to_string();
-        cause = error.source();
-    }
-    text
+    let root = sources(status).last();
+    root.map_or_else(|| status.message().to_owned(), ToString::to_string)
+}
+
+fn sources(status: &Status) -> impl Iterator<Item = &(dyn StdError + 'static)> {
+    std::iter::successors(status.source(), |&error| error.source())
 }
 
 /// The pause after which to repeat a request that an overloaded server has rejected without any effect.
@@ -412,15 +413,8 @@ pub(crate) fn pause_after_overload(status: &Status) -> Option<Duration> {
 
 /// The pause a server asks for: gRFC A6's pushback in milliseconds, or `retry-after` in seconds.
 fn retry_after(status: &Status) -> Option<Duration> {
-    let seconds = || {
-        status
-            .metadata()
-            .get("retry-after")?
-            .to_str()
-            .ok()?
-            .parse()
-            .ok()
-    };
+    let header = status.metadata().get("retry-after");
+    let seconds = || header?.to_str().ok()?.parse().ok();
     quorate_proto::calls::pushback_ms(status)
         .map(Duration::from_millis)
         .or_else(|| seconds().map(Duration::from_secs))

@@ -113,12 +113,7 @@ impl<'a> Listener<'a> {
     pub(super) fn new(subscriber: &'a Subscriber, document: Document) -> Self {
         let inner = &subscriber.client.inner;
         Self {
-            stream: Duplex::new(
-                inner.calls.sites().clone(),
-                inner.counters.clone(),
-                MAX_PAUSE,
-                open,
-            ),
+            stream: Duplex::new(&inner.calls, MAX_PAUSE, open),
             id: format!("{:032x}", inner.fork_rng().u128(..)),
             opened: now(),
             described: ConfigListener::default(),

@@ -12,6 +12,7 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::call::Calls;
 use super::channel::{Channel, StreamLogin};
 use super::cluster::HasHeader;
 use super::now;
@@ -19,7 +20,7 @@ use super::servers::{ServerId, Servers};
 use super::silence::Awaiting;
 use super::sites::Sites;
 use super::tls_outage::TlsOutage;
-use crate::error::{Failure, Reach};
+use crate::error::Failure;
 use crate::metrics::{Counters, count};
 
 /// The messages to the server. Unbounded in type, bounded by who sends: a constant number for each
@@ -56,29 +57,30 @@ pub(crate) struct Duplex<O, I> {
 enum State<O, I> {
     Closed,
     Waiting(BoxFuture<'static, (Servers, ServerId, Channel)>),
-    Open {
-        servers: Servers,
-        server: ServerId,
-        outbound: mpsc::UnboundedSender<O>,
-        inbound: Inbound<I>,
-        login: StreamLogin,
-        _awaiting: Awaiting,
-        answered: bool,
-        /// Cancelled when the stream's cluster is replaced; no response is passed on after that.
-        replaced: CancellationToken,
-    },
+    Open(Open<O, I>),
+}
+
+struct Open<O, I> {
+    servers: Servers,
+    server: ServerId,
+    outbound: mpsc::UnboundedSender<O>,
+    inbound: Inbound<I>,
+    login: StreamLogin,
+    _awaiting: Awaiting,
+    answered: bool,
+    /// Cancelled when the stream's cluster is replaced; no response is passed on after that.
+    replaced: CancellationToken,
 }
 
 impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     pub(crate) fn new(
-        sites: Sites,
-        counters: Arc<Counters>,
+        calls: &Calls,
         longest_wait: Duration,
         start: fn(Channel, Outbound<O>) -> Inbound<I>,
     ) -> Self {
         Self {
-            sites,
-            counters,
+            sites: calls.sites().clone(),
+            counters: calls.counters().clone(),
             start,
             longest_wait,
             state: State::Closed,
@@ -113,11 +115,8 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
 
     /// Closes it because its server does not answer; the next one uses a new connection.
     pub(crate) fn give_up(&mut self) {
-        if let State::Open {
-            servers, server, ..
-        } = &self.state
-        {
-            servers.failed(*server, None);
+        if let State::Open(open) = &self.state {
+            open.servers.failed(open.server, None);
         }
         self.state = State::Closed;
         self.broken_before = true;
@@ -126,18 +125,17 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     /// Closes it because the server has rejected its token in a message. Returns whether the next one may be accepted,
     /// with a new login or a renewed certificate.
     pub(crate) fn reject(&mut self) -> bool {
-        let may_pass = matches!(
-            &self.state,
-            State::Open { login, .. } if login.rejected() || login.channel().has_old_certificate()
-        );
+        let is_renewed =
+            |login: &StreamLogin| login.rejected() || login.channel().has_old_certificate();
+        let may_pass = self.login().is_some_and(is_renewed);
         self.give_up();
         may_pass
     }
 
     /// Ends the messages to the server, which then ends its own.
     pub(crate) fn finish(&mut self) {
-        if let State::Open { outbound, .. } = &mut self.state {
-            *outbound = mpsc::unbounded_channel().0;
+        if let State::Open(open) = &mut self.state {
+            open.outbound = mpsc::unbounded_channel().0;
             self.is_finished = true;
         }
     }
@@ -145,7 +143,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     /// The login of the open stream.
     pub(crate) fn login(&self) -> Option<&StreamLogin> {
         match &self.state {
-            State::Open { login, .. } => Some(login),
+            State::Open(open) => Some(&open.login),
             _ => None,
         }
     }
@@ -160,9 +158,9 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
     /// Sends if the stream is open; otherwise the message is for nobody, as
     /// [`Event::Opened`] comes with a fresh start.
     pub(crate) fn send(&mut self, message: O) {
-        if let State::Open { outbound, .. } = &self.state {
+        if let State::Open(open) = &self.state {
             // Fails only if the stream has just broken, which `next` will report.
-            let _ = outbound.send(message);
+            let _ = open.outbound.send(message);
         }
     }
 
@@ -178,7 +176,7 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                 let (cluster, _awaiting) = (servers.cluster(), channel.awaiting());
                 let replaced = cluster.replaced();
                 let inbound = Arc::clone(cluster).observe_stream(channel, inbound);
-                self.state = State::Open {
+                self.state = State::Open(Open {
                     servers,
                     server,
                     outbound,
@@ -187,56 +185,37 @@ impl<O: Send + 'static, I: HasHeader + Send + 'static> Duplex<O, I> {
                     _awaiting,
                     answered: false,
                     replaced,
-                };
+                });
                 if self.broken_before {
                     count(&self.counters.stream_reconnects);
                 }
                 Event::Opened
             }
-            State::Open {
-                servers,
-                server,
-                inbound,
-                login,
-                answered,
-                replaced,
-                ..
-            } => match replaced.run_until_cancelled(inbound.next()).await.flatten() {
-                Some(Ok(message)) if !replaced.is_cancelled() => {
-                    if !*answered {
-                        *answered = true;
-                        self.tls_outage.end();
-                        servers.succeeded(*server);
-                    }
-                    Event::Message(message)
-                }
-                end => {
-                    let failure = match end {
-                        Some(Err(status)) => {
-                            let failure = servers.stream_failure(*server, login, &status);
-                            self.tls_outage.failed(&status, now()).unwrap_or(failure)
+            State::Open(open) => {
+                let next = open.replaced.run_until_cancelled(open.inbound.next());
+                let (servers, server) = (&open.servers, open.server);
+                let failure = match next.await.flatten() {
+                    Some(Ok(message)) if !open.replaced.is_cancelled() => {
+                        if !std::mem::replace(&mut open.answered, true) {
+                            self.tls_outage.end();
+                            servers.succeeded(server);
                         }
-                        _ => Failure {
-                            code: ErrorCode::Unavailable,
-                            reach: Reach::Unknown,
-                            cause: "the stream ended".to_owned(),
-                            retry_after: None,
-                            rejection: None,
-                        },
-                    };
-                    if !replaced.is_cancelled() && !self.is_finished {
-                        servers.failed(*server, failure.retry_after);
+                        return Event::Message(message);
                     }
-                    tracing::debug!(
-                        server = servers.address(*server),
-                        cause = %failure.cause,
-                        "stream broken"
-                    );
-                    self.state = State::Closed;
-                    self.broken_before = true;
-                    Event::Broken(failure)
+                    Some(Err(status)) => {
+                        let failure = servers.stream_failure(server, &open.login, &status);
+                        self.tls_outage.failed(&status, now()).unwrap_or(failure)
+                    }
+                    _ => Failure::unknown(ErrorCode::Unavailable, "the stream ended".to_owned()),
+                };
+                if !open.replaced.is_cancelled() && !self.is_finished {
+                    servers.failed(server, failure.retry_after);
                 }
-            },
+                tracing::debug!(server = servers.address(server), cause = %failure.cause, "stream broken");
+                self.state = State::Closed;
+                self.broken_before = true;
+                Event::Broken(failure)
+            }
         }
     }
 }

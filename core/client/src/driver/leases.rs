@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join;
+use futures::future::{OptionFuture, join};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use quorate_proto::etcdserverpb::lease_client::LeaseClient;
@@ -18,6 +18,7 @@ use quorate_types::{Backoff, Error, ErrorCode};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 pub(crate) use self::status::{LeaseStatus, boot_time};
 use super::call::{Calls, Repeat};
@@ -61,26 +62,36 @@ enum Message {
     Remove(i64),
 }
 
-/// What the tasks read.
-pub(crate) struct LeaseQueues {
-    renewals: mpsc::UnboundedReceiver<Message>,
-    revocations: mpsc::UnboundedReceiver<i64>,
-}
-
 impl LeaseKeeper {
-    pub(crate) fn new() -> (Self, LeaseQueues) {
-        let (renewals, renewals_receiver) = mpsc::unbounded_channel();
-        let (revocations, revocations_receiver) = mpsc::unbounded_channel();
-        (
-            Self {
-                renewals,
-                revocations,
-            },
-            LeaseQueues {
-                renewals: renewals_receiver,
-                revocations: revocations_receiver,
-            },
-        )
+    /// Spawns the task that renews, until `closing`: then every lease is lost, and revoked unless it guards work.
+    /// Also returns the task that revokes, with `calls`, which must outlive `closing`.
+    pub(crate) fn start(
+        calls: &Calls,
+        tasks: &TaskTracker,
+        closing: CancellationToken,
+        finish: CancellationToken,
+    ) -> (Self, impl Future<Output = ()> + Send + use<>) {
+        let (renewals, messages) = mpsc::unbounded_channel();
+        let (revocations, queue) = mpsc::unbounded_channel();
+        let renewal = Renewal {
+            asked: HashSet::new(),
+            book: LeaseBook::default(),
+            denials: DenialSearch::default(),
+            statuses: HashMap::new(),
+            sites: calls.sites().clone(),
+            stream: Duplex::new(calls, LONGEST_WAIT, keep_alive),
+            counters: calls.counters().clone(),
+            revocations: revocations.clone(),
+        };
+        tasks.spawn(renewal.run(messages, closing.clone()));
+        let (failed, retries) = mpsc::channel(MAX_RETRIED_REVOCATIONS);
+        let retrying = closing.run_until_cancelled_owned(retry_revocations(calls.clone(), retries));
+        let revoking = join(revoke_all(calls.clone(), queue, failed, finish), retrying);
+        let keeper = Self {
+            renewals,
+            revocations,
+        };
+        (keeper, revoking.map(drop))
     }
 
     /// A server is about to be asked for this lease: whatever comes of it, it is added or removed
@@ -122,46 +133,6 @@ impl LeaseKeeper {
     }
 }
 
-impl LeaseQueues {
-    /// The task that renews, until `closing`: then every lease is lost, and revoked unless it guards work.
-    /// And the task that revokes, with `calls`, which must outlive `closing`.
-    pub(crate) fn start(
-        self,
-        calls: &Calls,
-        closing: CancellationToken,
-        keeper: &LeaseKeeper,
-        finish: CancellationToken,
-    ) -> (
-        impl Future<Output = ()> + Send + 'static,
-        impl Future<Output = ()> + Send + 'static,
-    ) {
-        let renewal = Renewal {
-            asked: HashSet::new(),
-            book: LeaseBook::default(),
-            denials: DenialSearch::default(),
-            statuses: HashMap::new(),
-            sites: calls.sites().clone(),
-            stream: Duplex::new(
-                calls.sites().clone(),
-                calls.counters().clone(),
-                LONGEST_WAIT,
-                keep_alive,
-            ),
-            counters: calls.counters().clone(),
-            revocations: keeper.revocations.clone(),
-        };
-        let (failed, retries) = mpsc::channel(MAX_RETRIED_REVOCATIONS);
-        let revocation = join(
-            revoke_all(calls.clone(), self.revocations, failed, finish),
-            closing
-                .clone()
-                .run_until_cancelled_owned(retry_revocations(calls.clone(), retries)),
-        );
-        let revocation = revocation.map(drop);
-        (renewal.run(self.renewals, closing), revocation)
-    }
-}
-
 struct Renewal {
     /// Leases that a server may have granted already, and nobody has yet.
     asked: HashSet<i64>,
@@ -182,15 +153,8 @@ impl Renewal {
     ) {
         let mut cluster_replaced = self.sites.active().cluster_replaced();
         loop {
-            let wakeup = self.book.next_wakeup();
-            let sleep = async {
-                match wakeup {
-                    Some(at) => {
-                        tokio::time::sleep(at.saturating_sub(boot_time()).min(MAX_SLEEP)).await;
-                    }
-                    None => std::future::pending().await,
-                }
-            };
+            let left = |at: BootTime| at.saturating_sub(boot_time()).min(MAX_SLEEP);
+            let sleep = self.book.next_wakeup().map(left).map(tokio::time::sleep);
             tokio::select! {
                 biased;
                 () = closing.cancelled() => break,
@@ -205,7 +169,7 @@ impl Renewal {
                     }
                 }
                 event = self.stream.next() => self.happened(event),
-                () = sleep => {}
+                Some(()) = OptionFuture::from(sleep) => {}
             }
             self.act();
         }
@@ -304,10 +268,8 @@ impl Renewal {
 
     /// Stops renewing a lease whose status already reports a loss. Returns whether it does.
     fn remove_if_lost(&mut self, id: i64, loss: Loss) -> bool {
-        let lost = self
-            .statuses
-            .get(&id)
-            .is_some_and(|status| status.is_lost());
+        let status = self.statuses.get(&id);
+        let lost = status.is_some_and(|status| status.is_lost());
         if lost {
             self.book.remove(id);
             self.carry_out(Command::Lost(id, loss));
@@ -447,10 +409,9 @@ pub(crate) async fn revoke_quietly(calls: &Calls, id: i64) -> bool {
 pub(crate) async fn revoke(calls: &Calls, id: i64) -> Result<(), Error> {
     let name = format!("{id:x}");
     let operation = Operation::on("revoke lease", name.as_bytes());
-    match calls
-        .send_with_reach(operation, Repeat::Safe, &LeaseRevokeRequest { id })
-        .await
-    {
+    let request = &LeaseRevokeRequest { id };
+    let revoked = calls.send_with_reach(operation, Repeat::Safe, request);
+    match revoked.await {
         // Revoked by an attempt whose response was lost.
         Err(failed)
             if failed.error.code() == ErrorCode::NotFound && failed.reach == Reach::Unknown =>

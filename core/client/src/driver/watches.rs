@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use quorate_proto::etcdserverpb::watch_client::WatchClient;
 use quorate_proto::etcdserverpb::watch_request::RequestUnion;
 use quorate_proto::etcdserverpb::{
@@ -82,12 +83,7 @@ impl WatchHub {
             buffers: HashMap::new(),
             starts: calls.watch_starts().clone(),
             sites: calls.sites().clone(),
-            stream: Duplex::new(
-                calls.sites().clone(),
-                calls.counters().clone(),
-                LONGEST_WAIT,
-                open,
-            ),
+            stream: Duplex::new(calls, LONGEST_WAIT, open),
         };
         (hub, task.run(receiver, calls.gate().clone()))
     }
@@ -173,12 +169,7 @@ impl Task {
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let wakeup = self.set.next_wakeup();
-            let sleep = async {
-                match wakeup {
-                    Some(at) => tokio::time::sleep_until(at.into()).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let sleep = OptionFuture::from(wakeup.map(|at| tokio::time::sleep_until(at.into())));
             let woken = tokio::select! {
                 biased;
                 () = closing.cancelled() => break,
@@ -192,7 +183,7 @@ impl Task {
                 }
                 event = self.stream.next() => Wakeup::Stream(event),
                 () = replaced.cancelled() => Wakeup::Timer,
-                () = sleep => Wakeup::Timer,
+                Some(()) = sleep => Wakeup::Timer,
             };
             // First, so that a watch that was created on the new cluster does not end with the old ones.
             if replaced.is_cancelled() {
@@ -232,10 +223,8 @@ impl Task {
             self.carry_out(cancel);
         }
         let revision = self.sites.active().cluster().known().revision;
-        let or_promoted = self
-            .sites
-            .backup()
-            .map_or("", |_| " or its standby was promoted");
+        let backup = self.sites.backup();
+        let or_promoted = backup.map_or("", |_| " or its standby was promoted");
         let message = format!(
             "watch: the cluster was restored or replaced{or_promoted}, and is now at revision {revision}; read the keys again"
         );
@@ -330,10 +319,8 @@ impl Task {
                 events,
             } => {
                 let batch = WatchBatch::from_wire(revision, events);
-                let full = match self.buffers.get(&watch) {
-                    Some(buffer) => buffer.push(batch),
-                    None => false,
-                };
+                let buffer = self.buffers.get(&watch);
+                let full = buffer.is_some_and(|buffer| buffer.push(batch));
                 if full && let Some(cancel) = self.set.park(watch) {
                     self.carry_out(cancel);
                 }
