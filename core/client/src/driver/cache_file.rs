@@ -15,6 +15,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bytes::BufMut;
 use prost::Message;
 use quorate_proto::v1;
 use quorate_types::ServiceKey;
@@ -92,15 +93,11 @@ pub(super) fn seal(magic: &[u8; 8], header: &Header, payload: &[u8]) -> Vec<u8> 
     bytes.extend_from_slice(magic);
     bytes.extend_from_slice(&FORMAT.to_le_bytes());
     bytes.extend_from_slice(&[0; 4]);
-    bytes.extend_from_slice(&header.cluster.to_le_bytes());
-    bytes.extend_from_slice(&header.epoch.to_le_bytes());
-    bytes.extend_from_slice(&header.revision.to_le_bytes());
-    bytes.extend_from_slice(&u64::try_from(written_at).unwrap_or(u64::MAX).to_le_bytes());
-    bytes.extend_from_slice(
-        &u32::try_from(payload.len())
-            .unwrap_or(u32::MAX)
-            .to_le_bytes(),
-    );
+    bytes.put_u64_le(header.cluster);
+    bytes.put_u64_le(header.epoch);
+    bytes.put_u64_le(header.revision);
+    bytes.put_u64_le(u64::try_from(written_at).unwrap_or(u64::MAX));
+    bytes.put_u32_le(u32::try_from(payload.len()).unwrap_or(u32::MAX));
     bytes.extend_from_slice(payload);
     let checksum = crc32c::crc32c(&bytes[COVERED..]);
     bytes[12..COVERED].copy_from_slice(&checksum.to_le_bytes());

@@ -292,12 +292,8 @@ impl Channel {
 /// the headers first.
 async fn with_early_status(response: Response) -> Result<Response, Status> {
     let (mut head, mut body) = response.into_parts();
-    let body = match body
-        .frame()
-        .await
-        .transpose()?
-        .map(|frame| frame.into_trailers())
-    {
+    let first = body.frame().await.transpose()?;
+    let body = match first.map(|frame| frame.into_trailers()) {
         None => Body::empty(),
         Some(Ok(trailers)) => {
             head.headers.extend(trailers);

@@ -119,34 +119,28 @@ impl Service<Uri> for Connector {
         if let Some(failure) = self.tls.as_ref().and_then(Handshaker::recent_failure) {
             return Box::pin(std::future::ready(Err(failure.into())));
         }
-        let Self {
-            timeout,
-            previous,
-            route,
-            tls,
-        } = self.clone();
+        let connector = self.clone();
+        let timeout = self.timeout.unwrap_or(Duration::MAX);
         Box::pin(async move {
             let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
             let mut addresses =
                 Vec::from_iter(lookup_host((host, uri.port_u16().unwrap_or(80))).await?);
-            rotate(&mut addresses, &mut previous.lock());
+            rotate(&mut addresses, &mut connector.previous.lock());
             let connecting = quorate_tls::tcp::connect(addresses, None);
-            let socket = tokio::time::timeout(timeout.unwrap_or(Duration::MAX), connecting).await;
+            let socket = tokio::time::timeout(timeout, connecting).await;
             let socket =
                 socket.map_err(|elapsed| io::Error::new(io::ErrorKind::TimedOut, elapsed))??;
             let (local, peer) = (socket.local_addr()?, socket.peer_addr()?);
-            *previous.lock() = Some(peer.ip());
+            *connector.previous.lock() = Some(peer.ip());
             {
-                let (mut known, new) = (route.lock(), Route { local, peer });
+                let (mut known, new) = (connector.route.lock(), Route { local, peer });
                 if !new.is_loopback() || known.is_none_or(Route::is_loopback) {
                     *known = Some(new);
                 }
             }
-            Ok(TokioIo::new(match tls {
-                Some(tls) => {
-                    tls.handshake(uri.host().unwrap_or_default(), socket)
-                        .await?
-                }
+            let name = uri.host().unwrap_or_default();
+            Ok(TokioIo::new(match &connector.tls {
+                Some(tls) => tls.handshake(name, socket).await?,
                 None => socket.into(),
             }))
         })

@@ -83,21 +83,16 @@ impl Installation {
         target: Arc<Target>,
         mut socket: Socket,
     ) -> Result<Socket, Status> {
+        let is_foreign = |cluster| self.known.lock().is_foreign(cluster);
         for _ in 0..REDIALS {
-            if socket
-                .server
-                .cluster
-                .is_some_and(|one| self.known.lock().is_foreign(one))
+            if socket.server.cluster.is_some_and(is_foreign)
                 && let Ok(Ok(next)) = timeout(self.report_timeout, target.connect()).await
             {
                 socket = next;
             }
         }
-        let Some(cluster) = socket
-            .server
-            .cluster
-            .filter(|one| !self.known.lock().accepts(*one))
-        else {
+        let is_new = |cluster: &ClusterIdentity| !self.known.lock().accepts(*cluster);
+        let Some(cluster) = socket.server.cluster.filter(is_new) else {
             return Ok(socket);
         };
         let (mut reports, others) = self.survey(&target, cluster).await;
@@ -110,13 +105,8 @@ impl Installation {
         let mut rejection = None;
         if is_contested && !is_conclusive {
             let rivals = others.iter().filter(|_| !is_foreign);
-            let mut rejections = join_all(
-                [&socket]
-                    .into_iter()
-                    .chain(rivals)
-                    .map(|one| self.rejection(one)),
-            )
-            .await;
+            let asked = [&socket].into_iter().chain(rivals);
+            let mut rejections = join_all(asked.map(|one| self.rejection(one))).await;
             for (report, rejection) in reports.iter_mut().zip(&rejections) {
                 report.rejects_client = rejection.is_some();
             }

@@ -130,11 +130,8 @@ impl Login {
     /// Discards a token, unless another caller has already replaced it.
     pub(super) fn discard(&self, token: &Arc<Token>) {
         let mut state = self.state.lock();
-        if state
-            .token
-            .take_if(|current| Arc::ptr_eq(current, token))
-            .is_some()
-        {
+        let is_same = |current: &mut Arc<Token>| Arc::ptr_eq(current, token);
+        if state.token.take_if(is_same).is_some() {
             let is_new = now() < token.issued + FIRST_PAUSE;
             state.short_lived = if is_new {
                 state.short_lived.saturating_add(1)

@@ -62,7 +62,7 @@ struct Shared {
     /// Those that the program gave, then those that were learnt. Locked before `set`.
     servers: RwLock<Vec<Server>>,
     given: usize,
-    options: Dialling,
+    options: Arc<Dialling>,
     /// Wakes those who wait out a pause when somebody got an answer.
     recovered: Notify,
     reachability: Arc<Reachability>,
@@ -72,10 +72,7 @@ struct Shared {
 #[derive(Debug)]
 struct Server {
     target: Arc<Target>,
-    installation: Arc<Installation>,
-    servers: WeakServers,
-    dialer: Dialer,
-    cluster: Arc<Cluster>,
+    dialling: Arc<Dialling>,
     current: Mutex<Option<Current>>,
 }
 
@@ -118,7 +115,7 @@ impl Servers {
             dialer.clone(),
             reachability.clone(),
         );
-        let dialling = Dialling {
+        let dialling = Arc::new(Dialling {
             installation: Arc::new(installation),
             dialer,
             servers: WeakServers::default(),
@@ -126,7 +123,7 @@ impl Servers {
             connect_timeout: options.connect_timeout,
             cluster: Arc::default(),
             route: Arc::default(),
-        };
+        });
         let servers = endpoints
             .iter()
             .map(|address| Server::new(address, &dialling))
@@ -142,11 +139,8 @@ impl Servers {
             reachability,
             counters,
         });
-        shared
-            .options
-            .servers
-            .0
-            .get_or_init(|| Arc::downgrade(&shared));
+        let WeakServers(weak) = &shared.options.servers;
+        weak.get_or_init(|| Arc::downgrade(&shared));
         Ok(Self { shared })
     }
 
@@ -376,20 +370,14 @@ impl Servers {
         let Some(way) = way.filter(|_| !said.nodes.is_empty()) else {
             return;
         };
-        let most = said
-            .nodes
-            .iter()
-            .map(|node| node.sessions)
-            .max()
-            .unwrap_or(0);
+        let sessions = said.nodes.iter().map(|node| node.sessions);
+        let most = sessions.max().unwrap_or(0);
         let staying = (0..self.shared.given).chain([from.index]);
         let mut loads: BTreeMap<_, _> = staying.map(|index| (index, most)).collect();
         let nodes = said.nodes.iter().take(MOST_LEARNT);
-        loads.extend(
-            nodes
-                .clone()
-                .filter_map(|node| Some((find(&servers, &node.addresses)?, node.sessions))),
-        );
+        for node in nodes.clone() {
+            loads.extend(find(&servers, &node.addresses).map(|index| (index, node.sessions)));
+        }
         for node in nodes {
             if find(&servers, &node.addresses).is_none()
                 && let Some(address) = node.addresses.get(way).or(node.addresses.first())
@@ -404,10 +392,8 @@ impl Servers {
             }
         }
         let targets = loads.keys().map(|index| servers[*index].target.clone());
-        self.shared
-            .options
-            .installation
-            .set_targets(targets.collect());
+        let installation = &self.shared.options.installation;
+        installation.set_targets(targets.collect());
         self.shared.set.lock().arrange(&loads);
     }
 
@@ -468,7 +454,7 @@ fn find(servers: &[Server], addresses: &[String]) -> Option<usize> {
 }
 
 impl Server {
-    fn new(address: &str, options: &Dialling) -> Result<Self, Error> {
+    fn new(address: &str, options: &Arc<Dialling>) -> Result<Self, Error> {
         let invalid = |why: &str| {
             Error::invalid(format!(
                 "server address {address:?} {why}; expected host:port"
@@ -504,10 +490,7 @@ impl Server {
         };
         Ok(Self {
             target: Arc::new(target),
-            installation: options.installation.clone(),
-            servers: options.servers.clone(),
-            dialer: options.dialer.clone(),
-            cluster: options.cluster.clone(),
+            dialling: options.clone(),
             current: Mutex::default(),
         })
     }
@@ -524,16 +507,17 @@ impl Server {
     }
 
     fn connect(&self, server: ServerId, socket: Option<Socket>) -> Current {
+        let dialling = &self.dialling;
         let monitor = Monitor {
             target: self.target.clone(),
-            installation: self.installation.clone(),
-            servers: self.servers.clone(),
+            installation: dialling.installation.clone(),
+            servers: dialling.servers.clone(),
             awaiting: Weak::new(),
         };
         let transport = Transport::checked(monitor, socket);
-        let channel = Channel::new(transport, &self.target.address, self.dialer.clone());
+        let channel = Channel::new(transport, &self.target.address, dialling.dialer.clone());
         Current {
-            connection: Arc::new(Connection::new(channel, self.cluster.clone())),
+            connection: Arc::new(Connection::new(channel, dialling.cluster.clone())),
             opened_for: server,
             opened_at: now(),
         }

@@ -102,14 +102,8 @@ impl ServerSet {
             self.servers
                 .resize_with(self.servers.len().max(index + 1), Server::default);
             let place = -(1.0 - self.rng.f64()).ln() * (f64::from(load) + mean + 1.0);
-            drawn.push((
-                if index == self.order[self.current] {
-                    -1.0
-                } else {
-                    place
-                },
-                index,
-            ));
+            let is_current = index == self.order[self.current];
+            drawn.push((if is_current { -1.0 } else { place }, index));
         }
         drawn.sort_by(|one, other| one.0.total_cmp(&other.0));
         self.order = drawn.into_iter().map(|(_, index)| index).collect();
@@ -154,15 +148,9 @@ impl ServerSet {
             }
         }
         // All asked for a pause, or some did and the rest is in quarantine: the first to be free.
-        let index = self
-            .order
-            .iter()
-            .copied()
-            .min_by_key(|&index| self.servers[index].free_at())
-            .unwrap_or(0);
-        let not_before = self.servers[index]
-            .free_at()
-            .map_or(pause, |until| until.max(pause));
+        let free_at = |index: &usize| self.servers[*index].free_at();
+        let index = self.order.iter().copied().min_by_key(free_at).unwrap_or(0);
+        let not_before = free_at(&index).map_or(pause, |until| until.max(pause));
         self.choice(index, not_before)
     }
 
@@ -203,9 +191,7 @@ impl ServerSet {
                 server.quarantined_until = None;
             }
         }
-        if self.order[self.current] == server.index {
-            self.current = (self.current + 1) % self.order.len();
-        }
+        self.leave(server);
         true
     }
 
