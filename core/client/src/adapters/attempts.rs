@@ -50,11 +50,8 @@ impl<'a> Sending<'a> {
     ) -> Result<(Self, Pick), Error> {
         let first = || {
             let headers = headers.map(|headers| named(headers, service.routing_headers()));
-            let mut attempts = Attempts::new(
-                service.clone(),
-                call.call(headers.unwrap_or_default()),
-                None,
-            );
+            let described = call.call(headers.unwrap_or_default());
+            let mut attempts = Attempts::new(service.clone(), described, None);
             attempts.offer_hedge(offer);
             attempts.pick().map(|pick| (attempts, pick))
         };
@@ -68,22 +65,19 @@ impl<'a> Sending<'a> {
                 service.discover().await?;
                 // A second pick from the same view would count the failure twice.
                 if error.is_from_live_view() {
-                    Err(error)
-                } else {
-                    first()
-                }?
+                    return Err(error);
+                }
+                first()?
             }
             first => first?,
         };
-        Ok((
-            Self {
-                service,
-                call,
-                attempts,
-                deadline,
-            },
-            pick,
-        ))
+        let sending = Self {
+            service,
+            call,
+            attempts,
+            deadline,
+        };
+        Ok((sending, pick))
     }
 
     /// Starts an attempt, and puts its trace context into `headers`.
@@ -117,12 +111,11 @@ impl<'a> Sending<'a> {
 impl Attempt {
     /// Whether an attempt that has just ended with this outcome ran into the policy's time limit.
     pub(super) fn has_expired(&self, outcome: Outcome) -> bool {
+        let is_late = |limit| self.started.elapsed() >= limit;
         matches!(
             outcome,
             Outcome::Fail | Outcome::Timeout | Outcome::Cancelled
-        ) && self
-            .limit
-            .is_some_and(|limit| self.started.elapsed() >= limit)
+        ) && self.limit.is_some_and(is_late)
     }
 
     /// Reports the pick, ends the span, and notes a refusal for the request being served.

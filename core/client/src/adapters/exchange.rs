@@ -16,14 +16,6 @@ use super::redirect;
 use crate::discovery::{Pick, ServiceHandle};
 use crate::exchange::{HedgeOffer, Retry, Verdict};
 
-/// Why there is no answer.
-pub(super) enum Unanswered<E> {
-    /// There was no instance to send it to.
-    NoInstance(Error),
-    /// The last attempt failed.
-    Failed(E),
-}
-
 /// The caller's own settings for a request.
 #[derive(Clone, Copy)]
 pub(super) struct Settings {
@@ -35,6 +27,8 @@ pub(super) struct Settings {
 /// Sends a request until it is answered well, or it must not or cannot be sent again. The
 /// outcome counts when the answer's head is there. `send` enforces the attempt's limit. An
 /// error that `is_final` is retried only if that limit caused it.
+///
+/// The outer error says that there is no instance, and the inner one is that of the last attempt.
 pub(super) async fn exchange<Q, A, E, P, F>(
     service: &ServiceHandle,
     policy: &P,
@@ -43,7 +37,7 @@ pub(super) async fn exchange<Q, A, E, P, F>(
     send: impl FnMut(&Attempt, Q) -> F,
     as_error: impl Fn(&E) -> &(dyn StdError + 'static),
     is_final: impl Fn(&E) -> bool,
-) -> Result<A, Unanswered<E>>
+) -> Result<Result<A, E>, Error>
 where
     P: Policy<Q, A>,
     F: Future<Output = Result<A, E>>,
@@ -54,8 +48,7 @@ where
     };
     let call = Outgoing::prepare(&service.client(), policy.head(&mut request));
     let headers = policy.head(&mut request).map(|head| &*head.headers);
-    let begun = Sending::begin(service, call, headers, deadline, offer).await;
-    let (sending, pick) = begun.map_err(Unanswered::NoInstance)?;
+    let (sending, pick) = Sending::begin(service, call, headers, deadline, offer).await?;
     let delay = sending.attempts.hedge_delay();
     let hedge = delay.and_then(|delay| Some((delay, policy.copy(&request)?)));
     // The request and its copy run in one task, so the locks are never contended.
@@ -97,14 +90,14 @@ where
             });
             match retry {
                 Some((copy, next)) => (request, pick) = (copy, next),
-                None => return (result.map_err(Unanswered::Failed), verdict.is_good()),
+                None => return (result, verdict.is_good()),
             }
         }
     };
     let first = run(request, pick);
     let Some((delay, copy)) = hedge else {
-        return first.await.0;
+        return Ok(first.await.0);
     };
     let copy = move || Some(run(copy, sending.lock().attempts.hedge()?));
-    Box::pin(race(first, delay, copy)).await
+    Ok(Box::pin(race(first, delay, copy)).await)
 }

@@ -66,11 +66,8 @@ pub(super) struct Outgoing {
 
 impl Outgoing {
     /// Reads the request, and adds the caller's name and the context's headers to it.
-    pub(super) fn prepare(client: &Client, head: Option<RequestHead<'_>>) -> Self {
-        let (own, head) = match head {
-            Some(mut head) => (head.context.take(), Some(head)),
-            None => (None, None),
-        };
+    pub(super) fn prepare(client: &Client, mut head: Option<RequestHead<'_>>) -> Self {
+        let own = head.as_mut().and_then(|head| head.context.take());
         let context = own.or_else(CallContext::in_scope);
         let inherited = match &context {
             // The tracer may still have a lane that the entry point has removed.
@@ -117,11 +114,8 @@ impl Outgoing {
             }
         }
         // Also without a name: a proxy that copies its incoming headers must not pass as its own caller.
-        replace(
-            headers,
-            CALLER_HEADER,
-            client.caller().as_deref().unwrap_or_default(),
-        );
+        let caller = client.caller().unwrap_or_default();
+        replace(headers, CALLER_HEADER, &caller);
     }
 
     pub(super) fn call(&self, headers: Vec<(String, String)>) -> OwnedCall {

@@ -32,7 +32,7 @@ use reqwest::redirect::Policy;
 use reqwest::{Body, Request, Response};
 use tokio::time::Instant;
 
-use super::exchange::{Settings, Unanswered, exchange};
+use super::exchange::{Settings, exchange};
 use super::policy::HttpPolicy;
 use crate::Client;
 use crate::discovery::{PickOptions, ServiceHandle};
@@ -136,10 +136,7 @@ impl Caller {
             |error: &reqwest::Error| error,
             |error: &reqwest::Error| error.is_timeout() && !error.is_connect(),
         );
-        answer.await.map_err(|unanswered| match unanswered {
-            Unanswered::NoInstance(error) => CallError::NoInstance(error),
-            Unanswered::Failed(error) => CallError::Http(error),
-        })
+        Ok(answer.await??)
     }
 }
 

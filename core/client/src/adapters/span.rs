@@ -154,7 +154,7 @@ fn of_pick(service: &ServiceKey, pick: &Pick) -> impl Iterator<Item = KeyValue> 
 /// The baggage that the program's propagator would send now.
 pub(super) fn baggage() -> String {
     let mut headers = HeaderMap::new();
-    get_text_map_propagator(|propagator| propagator.inject(&mut Headers(&mut headers)));
+    inject_active(&mut headers);
     joined(&headers, baggage::HEADER)
 }
 

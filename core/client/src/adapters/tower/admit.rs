@@ -164,11 +164,7 @@ impl AdmitLayer {
         if is_exempt {
             return Ok((None, context));
         }
-        let labels = self
-            .labels
-            .as_ref()
-            .map(|labels| labels(head))
-            .unwrap_or_default();
+        let labels = self.labels.as_ref().map_or_else(Vec::new, |of| of(head));
         let call = Call::new()
             .caller(&received.caller)
             .verified(received.is_verified)

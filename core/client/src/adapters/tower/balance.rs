@@ -13,7 +13,7 @@ use tower::{BoxError, Service};
 
 use crate::adapters::attempts::{timed_out, within};
 use crate::adapters::endpoints::Endpoints;
-use crate::adapters::exchange::{Settings, Unanswered, exchange};
+use crate::adapters::exchange::{Settings, exchange};
 use crate::adapters::policy::Policy;
 use crate::discovery::ServiceHandle;
 
@@ -97,34 +97,27 @@ where
     }
 
     fn call(&mut self, request: Q) -> Self::Future {
-        let Self {
-            service,
-            make,
-            endpoints,
-            policy,
-            hedge,
-        } = self.clone();
+        let balance = self.clone();
         async move {
+            let (service, hedge) = (&balance.service, balance.hedge);
             let answer = exchange(
-                &service,
-                &policy,
+                service,
+                &balance.policy,
                 request,
                 Settings {
                     deadline: None,
                     hedge,
                 },
                 |attempt, request| {
-                    let made: Result<_, Infallible> =
-                        endpoints.of(&service, attempt.pick.instance(), |instance| {
-                            Ok(make(instance))
-                        });
-                    let Ok(mut endpoint) = made;
+                    let make = |instance: &Instance| Ok::<_, Infallible>((balance.make)(instance));
+                    let Ok(mut endpoint) =
+                        balance.endpoints.of(service, attempt.pick.instance(), make);
                     let send = async move {
                         let ready = poll_fn(|context| endpoint.poll_ready(context)).await;
                         ready.map_err(Into::<BoxError>::into)?;
                         endpoint.call(request).await.map_err(Into::<BoxError>::into)
                     };
-                    let (limit, service) = (attempt.limit, &service);
+                    let limit = attempt.limit;
                     async move {
                         let late =
                             || Err(Error::new(ErrorCode::Timeout, timed_out(service)).into());
@@ -134,10 +127,7 @@ where
                 |error: &BoxError| &**error,
                 |_| false,
             );
-            answer.await.map_err(|unanswered| match unanswered {
-                Unanswered::NoInstance(error) => error.into(),
-                Unanswered::Failed(error) => error,
-            })
+            answer.await?
         }
         .boxed()
     }
