@@ -88,10 +88,6 @@ impl Lease {
         }
     }
 
-    fn client_is_closed(&self) -> bool {
-        self.inner.closing.is_cancelled()
-    }
-
     /// Ends it now; its keys are deleted. If the future is dropped, it ends in the background.
     ///
     /// # Errors
@@ -99,24 +95,17 @@ impl Lease {
     /// [`ErrorCode::Unavailable`] or [`ErrorCode::Timeout`] if no server answers: it then ends by
     /// its time to live at the latest.
     pub async fn revoke(mut self) -> Result<(), Error> {
-        if self.status.release() && !self.client_is_closed() {
+        if self.status.release() && !self.inner.closing.is_cancelled() {
             // No server may be reachable, so the revocation is left to `drop`.
             let message = format!("lease {:x} was already lost", self.id);
             return Err(Error::new(ErrorCode::SessionExpired, message));
         }
-        let outcome = leases::revoke(&self.inner.calls, self.id).await;
-        match outcome {
-            Ok(()) => {
-                self.give_up();
-                Ok(())
-            }
-            Err(error) if error.code() == ErrorCode::NotFound => {
-                self.give_up();
-                let message = error.message();
-                Err(Error::new(ErrorCode::SessionExpired, message))
-            }
-            Err(error) => Err(error),
-        }
+        let outcome = match leases::revoke(&self.inner.calls, self.id).await {
+            Err(error) if error.code() != ErrorCode::NotFound => return Err(error),
+            outcome => outcome,
+        };
+        self.give_up();
+        outcome.map_err(|error| Error::new(ErrorCode::SessionExpired, error.message()))
     }
 
     fn give_up(&mut self) {

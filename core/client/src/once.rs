@@ -216,11 +216,10 @@ impl Begun {
 
     fn end(self, error: Option<String>) -> RunRecord {
         RunRecord {
-            outcome: Some(
-                error
-                    .as_ref()
-                    .map_or(Outcome::Succeeded, |_| Outcome::Failed),
-            ),
+            outcome: Some(match error {
+                Some(_) => Outcome::Failed,
+                None => Outcome::Succeeded,
+            }),
             duration_ms: now().duration_since(self.at).as_millis().try_into().ok(),
             error,
             ..self.record

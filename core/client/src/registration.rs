@@ -19,6 +19,7 @@ use crate::client::{Client, Inner};
 use crate::driver::connector::Route;
 use crate::engine::session::registrations::{InstanceUpdate, Name, Owner};
 use crate::holding::Hold;
+use crate::notice::notice;
 
 mod address;
 mod handover;
@@ -233,11 +234,8 @@ impl Client {
         }
         let address = instance.address.clone();
         let is_up = instance.status == InstanceStatus::Up;
-        let (standing, _) = self
-            .inner
-            .session
-            .register(service, instance, hold, located)
-            .await?;
+        let session = &self.inner.session;
+        let standing = session.register(service, instance, hold, located).await?;
         self.inner.upkeep.call_once(|| upkeep::start(self));
         let mut registered = Registered {
             name: standing.name(),
@@ -258,7 +256,7 @@ impl Client {
         registered.warning =
             problem.map(|problem| format!("{service} is registered at {address}, but {problem}"));
         if let Some(warning) = registered.warning().filter(|_| !quiet) {
-            address::log(warning);
+            notice!("{warning}");
         }
         if is_up {
             registered.remove_placeholder().await;

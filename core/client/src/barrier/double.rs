@@ -13,6 +13,7 @@ use crate::client::Inner;
 use crate::driver::leases::revoke;
 use crate::driver::protocol::{Mode, run};
 use crate::engine::double_barrier::{Entry, Exit, check_name};
+use crate::error::is_outage;
 use crate::holding::Holding;
 use crate::lock::LockGuard;
 use crate::waiting::{Wait, within};
@@ -181,8 +182,7 @@ impl Departure {
         let leaving = Box::pin(async {
             match holding.release().await {
                 // The lease ends in the background, and the wait below covers its key.
-                Err(error)
-                    if matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout) => {}
+                Err(error) if is_outage(&error) => {}
                 released => released?,
             }
             run(&inner, Exit::new(name, Some(round)), mode).await

@@ -195,15 +195,11 @@ impl<'a> Listener<'a> {
         self.stream.send(request);
         self.stream.finish();
         let end = async { while let Event::Message(_) = self.stream.next().await {} };
-        let _ = timeout(
-            if is_rejected {
-                REPORT_TIMEOUT
-            } else {
-                LEAVE_TIMEOUT
-            },
-            end,
-        )
-        .await;
+        let patience = match is_rejected {
+            true => REPORT_TIMEOUT,
+            false => LEAVE_TIMEOUT,
+        };
+        let _ = timeout(patience, end).await;
     }
 
     /// Returns when the next event is due.
@@ -255,15 +251,11 @@ impl<'a> Listener<'a> {
         };
         let is_behind = self.known.is_some_and(is_behind);
         if let Some(refusal) = event.refusal {
-            let code = refusal
-                .code
-                .try_into()
+            let code = u16::try_from(refusal.code)
                 .ok()
                 .and_then(ErrorCode::from_number);
-            self.refusal = Some(Error::new(
-                code.unwrap_or(ErrorCode::Unavailable),
-                refusal.message,
-            ));
+            let code = code.unwrap_or(ErrorCode::Unavailable);
+            self.refusal = Some(Error::new(code, refusal.message));
         }
         if let Some(update) = event.update.filter(|_| !is_behind) {
             // What has changed until now is not this version's doing.
@@ -279,12 +271,10 @@ impl<'a> Listener<'a> {
             } else {
                 shared.update(read);
             }
+            let same = self.known.filter(|old| old.index == update.index);
             self.known = Some(Known {
                 index: update.index,
-                since: self
-                    .known
-                    .filter(|old| old.index == update.index)
-                    .map_or_else(now, |old| old.since),
+                since: same.map_or_else(now, |old| old.since),
                 cluster,
                 catalog_version: event.catalog_version,
             });

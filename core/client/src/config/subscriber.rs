@@ -15,7 +15,7 @@ use crate::Client;
 use crate::driver::now;
 use crate::driver::tls_outage::is_tls_failure;
 use crate::engine::config::{ConfigState, Position};
-use crate::error::is_denial;
+use crate::error::{is_denial, is_outage};
 use crate::kv::{Compare, Comparison, Op, OpResult, RangeOptions, Txn};
 use crate::watch::WatchOptions;
 
@@ -110,7 +110,7 @@ impl Subscriber {
     pub(super) fn interrupted_after(&self, change: impl FnOnce(&mut ConfigState), error: Error) {
         let operation = self.shared.operation();
         let cause = Error::new(error.code(), format!("{operation}: {error}"));
-        let is_outage = matches!(error.code(), ErrorCode::Unavailable | ErrorCode::Timeout);
+
         // A compaction or a restore overtook the read, and the next one will succeed.
         let is_race = error.code() == ErrorCode::OutOfRange;
         let is_news = self.shared.update(|state| {
@@ -118,7 +118,7 @@ impl Subscriber {
             if is_denial(&error) && !is_tls_failure(&error) {
                 state.set_cached(None);
             }
-            if is_outage && self.timeout.is_some() {
+            if is_outage(&error) && self.timeout.is_some() {
                 state.allow_cache();
             } else if !is_race {
                 state.fail_open(cause.clone());

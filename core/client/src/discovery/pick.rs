@@ -380,9 +380,8 @@ impl Pick {
         self.report_in_place(outcome, latency);
     }
 
-    /// For the bindings: as [`report`](Self::report), but the pick stays readable. Only the first report counts.
-    #[doc(hidden)]
-    pub fn report_in_place(&mut self, outcome: Outcome, latency: Option<Duration>) {
+    /// As [`report`](Self::report), but the pick stays readable. Only the first report counts.
+    fn report_in_place(&mut self, outcome: Outcome, latency: Option<Duration>) {
         self.report_response(outcome, None, latency);
     }
 

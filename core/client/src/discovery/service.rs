@@ -223,17 +223,15 @@ impl Service {
             // After the balancer has them, so that a new owner can be picked.
             (self.partitioned).set(is_partitioned.then_some(&published.instances));
         }
-        self.state.store(
-            match published.state {
-                _ if published.closed => CLOSED,
-                None => UNKNOWN,
-                Some(CacheState::Live) => 1,
-                Some(CacheState::Stale) => 2,
-                Some(CacheState::Snapshot) => 3,
-                Some(CacheState::Static) => 4,
-            },
-            Ordering::Release,
-        );
+        let state = match published.state {
+            _ if published.closed => CLOSED,
+            None => UNKNOWN,
+            Some(CacheState::Live) => 1,
+            Some(CacheState::Stale) => 2,
+            Some(CacheState::Snapshot) => 3,
+            Some(CacheState::Static) => 4,
+        };
+        self.state.store(state, Ordering::Release);
         self.published.store(Arc::new(published));
         self.publications.send_modify(|count| *count += 1);
     }

@@ -155,7 +155,8 @@ impl Partitions {
         &self,
         work: impl AsyncFn(&Partition) -> Result<(), E>,
     ) -> Result<(), Error> {
-        self.runner()?.run(|partition| partition, work).await
+        let runner = self.runner()?;
+        runner.run(|partition| partition, |_| None, work).await
     }
 
     /// Makes every [`Partitions::run`] of this handle and its clones hand its partitions over and return, also a later one.

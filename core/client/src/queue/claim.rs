@@ -170,13 +170,9 @@ impl Source {
         // The servers know whether another consumer has had the item. Only the program knows of its own limits.
         let acks = timeout.is_some() && hold.loss().is_none_or(|cause| cause == LOST);
         let (verdict, was_lost) = (holding.verdict(), holding.is_lost());
+        let verb = verdict.verb.unwrap_or(Verb::Release);
         let request = QueueFinish {
-            verb: if acks {
-                Verb::Ack
-            } else {
-                verdict.verb.unwrap_or(Verb::Release)
-            }
-            .into(),
+            verb: if acks { Verb::Ack } else { verb }.into(),
             delay_ms: verdict.delay.map_or(0, delay_ms),
             error: verdict.error,
             ..QueueFinish::default()
@@ -355,10 +351,9 @@ impl Claim {
     /// without the delay.
     pub async fn release_with(self, options: ReleaseOptions) -> Result<(), Error> {
         let fence = self.fence();
-        options
-            .delay
-            .map(|delay| fence.set_delay(delay))
-            .transpose()?;
+        if let Some(delay) = options.delay {
+            fence.set_delay(delay)?;
+        }
         options.error.inspect(|error| fence.set_error(error));
         self.release().await
     }

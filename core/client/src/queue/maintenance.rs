@@ -111,13 +111,8 @@ impl Client {
             let request = ListQueuesRequest { prefix, after };
             let call =
                 |mut queues: Queues, request| async move { queues.list_queues(request).await };
-            let page = read(
-                &self.inner.calls,
-                Operation::plain("list queues"),
-                request,
-                call,
-            )
-            .await?;
+            let operation = Operation::plain("list queues");
+            let page = read(&self.inner.calls, operation, request, call).await?;
             if page.is_incomplete && page.next.is_none() {
                 notice!(
                     "there are too many keys to find all queues; a longer prefix can find more"

@@ -82,10 +82,8 @@ impl Queue {
         work: impl AsyncFn(&Claim) -> Result<(), E>,
     ) -> Result<(), Error> {
         let trace = |claim: &Claim| claim.traceparent().map(str::to_owned);
-        (self
-            .runner()?
-            .run_traced(UndeliveredClaim::deliver, trace, work))
-        .await
+        let runner = self.runner()?;
+        runner.run(UndeliveredClaim::deliver, trace, work).await
     }
 
     /// Makes every [`Queue::run`] of this handle and its clones return, also a later one. It finishes its items first.

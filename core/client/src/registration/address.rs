@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use quorate_types::Instance;
 
 use crate::driver::connector::Route;
-use crate::notice::notice;
 
 /// An address that names a port, but no particular host.
 #[derive(Clone, Copy, Debug)]
@@ -82,11 +81,6 @@ pub(super) fn problem(address: &str, given: Option<Wildcard>, route: Route) -> O
              register [::]:{port}, or register this host's IPv4 address"
         )
     })
-}
-
-/// Logs a warning. A program without a subscriber gets it on standard error.
-pub(super) fn log(warning: &str) {
-    notice!("{warning}");
 }
 
 fn ip(host: &str) -> Option<IpAddr> {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use quorate_proto::v1::FindAbsentRequest;
 
-use super::address;
 use super::host::is_of_this_host;
 use crate::backup::Registry;
 use crate::client::Client;
+use crate::notice::notice;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -42,9 +42,9 @@ impl Client {
             && !host.to_canonical().is_loopback()
             && is_of_this_host(host)
         {
-            address::log(&format!(
+            notice!(
                 "this host no longer has the address {lost}; registering its instances at {host}"
-            ));
+            );
             self.inner.session.relocate(lost, host);
         }
     }

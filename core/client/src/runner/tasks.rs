@@ -33,19 +33,8 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 }
 
 impl<G: Guard> Runner<G> {
-    pub(crate) fn run<T, E: Display>(
-        &self,
-        deliver: impl Fn(G) -> T,
-        work: impl AsyncFn(&T) -> Result<(), E>,
-    ) -> impl Future<Output = Result<(), Error>>
-    where
-        T: Deref<Target = LockGuard> + Into<LockGuard>,
-    {
-        self.run_traced(deliver, |_| None, work)
-    }
-
     /// Each job runs in the trace that `traceparent` names for its guard.
-    pub(crate) async fn run_traced<T, E: Display>(
+    pub(crate) async fn run<T, E: Display>(
         &self,
         deliver: impl Fn(G) -> T,
         traceparent: fn(&T) -> Option<String>,

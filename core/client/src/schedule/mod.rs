@@ -124,7 +124,7 @@ impl Schedule {
         &self,
         job: impl AsyncFn(&ScheduledRun) -> Result<(), E>,
     ) -> Result<(), Error> {
-        self.runner()?.run(|run| run, job).await
+        self.runner()?.run(|run| run, |_| None, job).await
     }
 
     /// Makes every [`Schedule::run`] of this handle and its clones return, also a later one. It finishes its runs first.

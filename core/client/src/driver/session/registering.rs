@@ -24,7 +24,7 @@ impl SessionDriver {
         instance: Instance,
         hold: Option<Arc<Hold>>,
         located: Option<(Wildcard, IpAddr)>,
-    ) -> Result<(Arc<Standing>, u64), Error> {
+    ) -> Result<Arc<Standing>, Error> {
         let name = Name::new((service, instance.id.clone()));
         let (mut waiting, standing) = self.ask(|core, now, ticket| {
             core.last_number += 1;
@@ -46,9 +46,8 @@ impl SessionDriver {
         if answer.is_err() {
             self.shared.core.lock().forget(standing.owner);
         }
-        let revision = answer?;
-        standing.revision.store(revision, Ordering::Relaxed);
-        Ok((standing, revision))
+        standing.revision.store(answer?, Ordering::Relaxed);
+        Ok(standing)
     }
 
     /// Changes a registration and waits until a server has it.

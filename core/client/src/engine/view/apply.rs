@@ -24,10 +24,7 @@ impl View {
         let hash = ContentHash::of(listed.values().map(|i| &**i));
         let version = snapshot.version.unwrap_or_default();
         let proven = unreadable == 0 && hash.value() == version.content_hash && snapshot.complete;
-        self.version = proven.then_some(Version {
-            epoch: version.epoch,
-            revision: version.revision,
-        });
+        self.version = proven.then_some(version.into());
         self.complete = proven;
         self.hash = hash;
         self.mirror = listed;
@@ -46,10 +43,7 @@ impl View {
         let Some(wire) = snapshot.version else {
             return self.misfit(Misfit::Unreadable);
         };
-        let version = Version {
-            epoch: wire.epoch,
-            revision: wire.revision,
-        };
+        let version = Version::from(wire);
         if let Some(ours) = self.version
             && ours.epoch == version.epoch
             && ours.revision > version.revision
@@ -151,10 +145,7 @@ impl View {
         mirror.extend(upserted);
         self.mirror = mirror;
         self.hash = hash;
-        self.version = Some(Version {
-            epoch: wire.epoch,
-            revision: wire.revision,
-        });
+        self.version = Some(wire.into());
         self.origin = Origin::Server;
         // What was kept only so as not to be empty may go when others are there.
         if self.complete && self.hold.is_none() {

@@ -127,10 +127,7 @@ impl View {
         if !judged.stay.is_empty() || others_kept || self.visible().next().is_some() {
             return;
         }
-        let (refused, go): (Vec<_>, Vec<_>) = std::mem::take(&mut judged.go)
-            .into_iter()
-            .partition(|gone| gone.reason.is_none());
-        judged.go = go;
+        let refused = Vec::from_iter(judged.go.extract_if(.., |gone| gone.reason.is_none()));
         if refused.is_empty() {
             return;
         }

@@ -47,6 +47,13 @@ pub(crate) struct Version {
     pub(crate) revision: u64,
 }
 
+impl From<v1::ViewVersion> for Version {
+    fn from(wire: v1::ViewVersion) -> Self {
+        let (epoch, revision) = (wire.epoch, wire.revision);
+        Self { epoch, revision }
+    }
+}
+
 /// Where the view's content came from; a server's word replaces the others for good.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Origin {
@@ -131,21 +138,15 @@ pub(crate) struct View {
 impl View {
     /// A view of which nothing is known but, perhaps, configured instances.
     pub(crate) fn new(configured: Vec<Instance>) -> Self {
-        let kept = configured
-            .into_iter()
-            .map(|instance| {
-                let kept = Kept {
-                    instance: Arc::new(instance),
-                    configured: true,
-                    reason: None,
-                };
-                (kept.instance.id.clone(), kept)
-            })
-            .collect();
-        let mut view = Self {
-            kept,
-            ..Self::default()
-        };
+        let mut view = Self::default();
+        for instance in configured {
+            let kept = Kept {
+                instance: Arc::new(instance),
+                configured: true,
+                reason: None,
+            };
+            view.kept.insert(kept.instance.id.clone(), kept);
+        }
         view.offer();
         view
     }
@@ -205,12 +206,17 @@ impl View {
 
     /// What to tell a server we have; `None` when only a whole snapshot will do.
     pub(crate) fn known(&self) -> Option<v1::ViewVersion> {
-        let version = self.version?;
-        (self.complete && self.hold.is_none()).then(|| v1::ViewVersion {
+        let is_known = self.version.is_some() && self.complete && self.hold.is_none();
+        is_known.then(|| self.wire_version())
+    }
+
+    fn wire_version(&self) -> v1::ViewVersion {
+        let version = self.version.unwrap_or_default();
+        v1::ViewVersion {
             epoch: version.epoch,
             revision: version.revision,
             content_hash: self.hash.value(),
-        })
+        }
     }
 
     /// When the service must be fetched whole to settle what is held.
@@ -240,13 +246,8 @@ impl View {
     /// The service as a snapshot, to be kept on disk. Its hash matches its instances only if they
     /// are exactly a server's, so one that was loaded is offered, but trusted as a base only then.
     pub(crate) fn to_snapshot(&self) -> v1::ServiceSnapshot {
-        let version = self.version.unwrap_or_default();
         v1::ServiceSnapshot {
-            version: Some(v1::ViewVersion {
-                epoch: version.epoch,
-                revision: version.revision,
-                content_hash: self.hash.value(),
-            }),
+            version: Some(self.wire_version()),
             instances: self.offered.iter().map(|i| (&**i).into()).collect(),
 
             complete: self.complete() && self.version.is_some(),
@@ -273,10 +274,8 @@ impl View {
         for kept in judged.stay {
             self.kept.insert(kept.instance.id.clone(), kept);
         }
-        let mut departed: Vec<Departed> = Vec::new();
-        for gone in judged.go {
+        for gone in &judged.go {
             self.kept.remove(&gone.instance.id);
-            departed.push(gone);
         }
         let mirror = &self.mirror;
         self.kept.retain(|id, _| !mirror.contains_key(id));
@@ -287,7 +286,7 @@ impl View {
             Some(ids) => self.offer_only(&ids),
             None => self.offer(),
         }
-        self.remember(departed);
+        self.remember(judged.go);
     }
 
     fn remember(&mut self, departed: Vec<Departed>) {

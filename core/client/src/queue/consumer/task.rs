@@ -303,11 +303,8 @@ impl Task {
             let retries = inner.calls.retries();
             let failed = match self.remote.send(Repeat::Safe, &change).await {
                 Ok(outcome) => {
-                    return Ok((
-                        outcome,
-                        was_repeated || inner.calls.retries() != retries,
-                        asked,
-                    ));
+                    was_repeated |= inner.calls.retries() != retries;
+                    return Ok((outcome, was_repeated, asked));
                 }
                 Err(failed) => failed,
             };
@@ -331,10 +328,9 @@ impl Task {
         refusal: Option<Error>,
     ) {
         let asked_count = asked.len();
-        asked
-            .into_iter()
-            .rev()
-            .for_each(|want| self.wants.push_front(want));
+        for want in asked.into_iter().rev() {
+            self.wants.push_front(want);
+        }
         if let Some(error) = refusal {
             return self.fail_wants(&error);
         }
@@ -365,11 +361,9 @@ impl Task {
             }
         } else {
             // Nobody is left to receive them.
-            self.finishes.extend(
-                claimed
-                    .filter_map(|item| self.unwanted(item, outcome.token))
-                    .collect::<Vec<_>>(),
-            );
+            for item in claimed {
+                self.finishes.extend(self.unwanted(item, outcome.token));
+            }
         }
         if outcome.is_drained && outcome.has_lease {
             let unserved = Vec::from_iter(self.wants.drain(..left));
