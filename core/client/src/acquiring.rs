@@ -7,10 +7,10 @@ use quorate_types::{Error, ErrorCode};
 
 use crate::client::Inner;
 use crate::engine::shared_ticket::{MAX_LIMIT, SharedTicket, Sharing, Step};
-use crate::engine::ticket::{oldest, prefix_of};
+use crate::engine::ticket::{Ticket, oldest, prefix_of};
 use crate::holding::Holding;
 use crate::kv::range;
-use crate::waiting::{Turn, Wait, event, patient_txn, take_turn};
+use crate::waiting::{Wait, deletion, event, patient_range, patient_txn};
 
 /// A request for a lock, a permit or a leadership.
 #[derive(Clone, Debug)]
@@ -22,7 +22,12 @@ pub(crate) struct Wanted {
     pub(crate) shared: bool,
     /// A semaphore's number of permits.
     pub(crate) limit: Option<u32>,
+    /// The code of the error if it would have to wait, and must not.
+    pub(crate) if_busy: ErrorCode,
 }
+
+/// A granted ticket's key and create revision. `None` if its lease has ended, or its key was deleted.
+type Turn = Option<(Vec<u8>, i64)>;
 
 impl Wanted {
     pub(crate) fn new(wait: Wait) -> Self {
@@ -32,41 +37,33 @@ impl Wanted {
             value: Vec::new(),
             shared: false,
             limit: None,
+            if_busy: ErrorCode::Timeout,
         }
-    }
-
-    /// Waits in the queue until it is granted.
-    pub(crate) async fn acquire(self, inner: &Arc<Inner>) -> Result<Holding, Error> {
-        self.run(inner, ErrorCode::Timeout).await
     }
 
     /// Takes it if that needs no wait.
     pub(crate) async fn try_acquire(mut self, inner: &Arc<Inner>) -> Result<Holding, Error> {
         self.wait.timeout = Some(Duration::ZERO);
-        self.run(inner, ErrorCode::Conflict).await
+        self.if_busy = ErrorCode::Conflict;
+        self.acquire(inner).await
     }
 
     /// Fails with `if_busy` where it must not wait.
-    async fn run(&self, inner: &Arc<Inner>, if_busy: ErrorCode) -> Result<Holding, Error> {
+    /// Waits in the queue until it is granted.
+    pub(crate) async fn acquire(&self, inner: &Arc<Inner>) -> Result<Holding, Error> {
         let sharing = self.sharing()?;
         let (name, waits) = (&self.wait.name, self.wait.waits());
         // Read first: tickets that only come and go would delay waiters, and fail other tries.
         if !waits && !self.is_free(inner, sharing).await? {
-            return Err(self.busy(if_busy));
+            return Err(self.busy());
         }
         let attempt = |lease| async move {
-            let turn = match sharing {
-                None => take_turn(inner, name, lease, self.value.clone(), waits).await?,
-                Some(sharing) => {
-                    let ticket = SharedTicket::new(name, sharing, lease, waits);
-                    self.drive(inner, ticket).await?
-                }
+            let Some(sharing) = sharing else {
+                let ticket = Ticket::new(name, lease, self.value.clone(), waits);
+                return self.take_turn(inner, ticket).await;
             };
-            match turn {
-                Turn::Held { key, token } => Ok(Some((key, token))),
-                Turn::Busy => Err(self.busy(if_busy)),
-                Turn::Gone => Ok(None),
-            }
+            let ticket = SharedTicket::new(name, sharing, lease, waits);
+            self.drive(inner, ticket).await
         };
         let (grant, (key, token)) = self.wait.with_lease(inner, "not acquired", attempt).await?;
         let holding = Holding::new(inner, self.held_kind, name, grant, key, token)?;
@@ -98,7 +95,30 @@ impl Wanted {
             return Ok(holder.kvs.is_empty());
         };
         let turn = self.drive(inner, SharedTicket::probe(name, sharing));
-        Ok(matches!(turn.await?, Turn::Held { .. }))
+        Ok(turn.await?.is_some())
+    }
+
+    /// Creates an exclusive ticket, and waits until it is the oldest key of its queue.
+    async fn take_turn(&self, inner: &Arc<Inner>, mut ticket: Ticket) -> Result<Turn, Error> {
+        use crate::engine::ticket::Step;
+
+        let mut step = ticket.enter();
+        loop {
+            step = match step {
+                Step::Enter(txn) => {
+                    ticket.entered(&patient_txn(inner, &txn, self.wait.waits()).await?)
+                }
+                Step::Find(request) => ticket.found(&patient_range(inner, &request).await?),
+                Step::Verify(request) => ticket.verified(&patient_range(inner, &request).await?),
+                Step::Await { key, revision } => {
+                    deletion(inner, key, revision).await?;
+                    ticket.deleted()
+                }
+                Step::Held(token) => return Ok(Some((ticket.key().to_vec(), token))),
+                Step::Busy => return Err(self.busy()),
+                Step::Gone => return Ok(None),
+            };
+        }
     }
 
     async fn drive(&self, inner: &Arc<Inner>, mut ticket: SharedTicket) -> Result<Turn, Error> {
@@ -112,24 +132,21 @@ impl Wanted {
                     event(inner, wake).await?;
                     ticket.woken()
                 }
-                Step::Held(token) => {
-                    let key = ticket.key().to_vec();
-                    return Ok(Turn::Held { key, token });
-                }
-                Step::Busy => return Ok(Turn::Busy),
-                Step::Gone => return Ok(Turn::Gone),
+                Step::Held(token) => return Ok(Some((ticket.key().to_vec(), token))),
+                Step::Busy => return Err(self.busy()),
+                Step::Gone => return Ok(None),
                 Step::OtherLimit(other) => return Err(self.other_limit(&other)),
             };
         }
     }
 
-    fn busy(&self, code: ErrorCode) -> Error {
+    fn busy(&self) -> Error {
         let state = match self.limit {
             Some(_) => "has no free permit",
             None => "is already held",
         };
         let Wait { kind, name, .. } = &self.wait;
-        Error::new(code, format!("{kind} \"{name}\" {state}"))
+        Error::new(self.if_busy, format!("{kind} \"{name}\" {state}"))
     }
 
     fn other_limit(&self, other: &str) -> Error {

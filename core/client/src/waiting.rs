@@ -19,7 +19,6 @@ use crate::driver::call::{Repeat, closed};
 use crate::driver::tls_outage::{TlsOutage, is_tls_failure};
 use crate::driver::{leader_check, now};
 use crate::engine::protocol::Wake;
-use crate::engine::ticket::{Step, Ticket};
 use crate::engine::watches::WatchSpec;
 use crate::error::{NO_LEADER, NO_QUORUM, Operation, is_outage, is_standby};
 use crate::holding::{DEFAULT_TTL, Grant, HoldLimits, Supervision};
@@ -42,17 +41,6 @@ pub(crate) struct Wait {
     /// `None` waits as long as it takes; zero tries once.
     pub(crate) timeout: Option<Duration>,
     pub(crate) limits: HoldLimits,
-}
-
-/// How a ticket's wait ended.
-#[derive(Debug)]
-pub(crate) enum Turn {
-    /// The ticket is granted. The token is its create revision.
-    Held { key: Vec<u8>, token: i64 },
-    /// The ticket cannot be granted without waiting.
-    Busy,
-    /// The ticket's lease has ended, or its key was deleted.
-    Gone,
 }
 
 impl Wait {
@@ -225,35 +213,6 @@ pub(crate) async fn within<T>(
     }
     let message = format!("{failure} within {} ms{cause}", timeout.as_millis());
     Err(Error::new(ErrorCode::Timeout, message))
-}
-
-/// Creates the ticket `<queue>/<lease>`, and waits until it is the oldest key under `<queue>/`.
-pub(crate) async fn take_turn(
-    inner: &Arc<Inner>,
-    queue: &str,
-    lease: i64,
-    value: Vec<u8>,
-    waits: bool,
-) -> Result<Turn, Error> {
-    let mut ticket = Ticket::new(queue, lease, value, waits);
-    let mut step = ticket.enter();
-    loop {
-        step = match step {
-            Step::Enter(txn) => ticket.entered(&patient_txn(inner, &txn, waits).await?),
-            Step::Find(request) => ticket.found(&patient_range(inner, &request).await?),
-            Step::Verify(request) => ticket.verified(&patient_range(inner, &request).await?),
-            Step::Await { key, revision } => {
-                deletion(inner, key, revision).await?;
-                ticket.deleted()
-            }
-            Step::Held(token) => {
-                let key = ticket.key().to_vec();
-                return Ok(Turn::Held { key, token });
-            }
-            Step::Busy => return Ok(Turn::Busy),
-            Step::Gone => return Ok(Turn::Gone),
-        };
-    }
 }
 
 /// Makes an idempotent transaction; with `retry`, through any outage.
