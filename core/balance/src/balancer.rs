@@ -364,13 +364,8 @@ impl<P: Send + Sync, R: Clone> Balancer<P, R> {
                 continue;
             }
             let chance = self.chance(member.slot, now);
-            let until = |times| {
-                now.after(stretched(
-                    outlier::ejection(config, times),
-                    config.jitter,
-                    chance,
-                ))
-            };
+            let ejection = |times| outlier::ejection(config, times);
+            let until = |times| now.after(stretched(ejection(times), config.jitter, chance));
             if member.stats.eject(until) {
                 snapshot.count_shut(member.slot, 1);
                 self.restless.store(true, Ordering::Release);

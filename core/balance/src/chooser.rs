@@ -148,18 +148,9 @@ impl<P> Chooser<'_, P> {
 
     #[cold]
     fn claim(&self, member: &Member<P>) -> bool {
-        let now = self.ctx.now;
-        let lost_at = now
-            .after(self.shared.config.breaker.probe_timeout)
-            .as_millis();
-        member
-            .stats
-            .gate
-            .apply(Event::Claim {
-                now: now.as_millis(),
-                lost_at,
-            })
-            .is_some()
+        let lost_at = self.ctx.now.after(self.shared.config.breaker.probe_timeout);
+        let (now, lost_at) = (self.ctx.now.as_millis(), lost_at.as_millis());
+        member.stats.gate.apply(Event::Claim { now, lost_at })
     }
 
     #[inline]

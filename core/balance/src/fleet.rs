@@ -42,10 +42,7 @@ impl FleetEjections {
             let stays =
                 self.shut.len() < budget && wanted.iter().any(|m| Arc::ptr_eq(&m.stats, &stats));
             let until = if stays { until } else { now };
-            let is_ours = stats
-                .gate
-                .apply(Event::Reschedule { from, until })
-                .is_some();
+            let is_ours = stats.gate.apply(Event::Reschedule { from, until });
             stats.gate.apply(Event::Expire { now });
             if stays && is_ours {
                 self.shut.push(stats);
@@ -54,7 +51,7 @@ impl FleetEjections {
 
         let shut = weighted().filter(|m| m.stats.gate.load() != Gate::Closed);
         let ejected = (wanted.iter().map(|m| &m.stats))
-            .filter(|stats| stats.gate.apply(Event::Eject { until }).is_some())
+            .filter(|stats| stats.gate.apply(Event::Eject { until }))
             .take(budget.saturating_sub(shut.count()));
         self.shut.extend(ejected.cloned());
     }

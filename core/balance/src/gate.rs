@@ -177,23 +177,14 @@ impl AtomicGate {
         self.load().admission(now.as_millis())
     }
 
-    /// Applies an event; (before, after) if it did apply. Of several threads with the same event, one succeeds
+    /// Applies an event, and returns whether it did apply. Of several threads with the same event, one succeeds
     /// wherever the event leads out of its own state.
-    pub(crate) fn apply(&self, event: Event) -> Option<(Gate, Gate)> {
-        let mut word = self.0.load(Ordering::Relaxed);
-        loop {
-            let before = Gate::unpack(word);
-            let after = before.after(event)?;
-            match self.0.compare_exchange_weak(
-                word,
-                after.pack() | word & WITHDRAWN,
-                Ordering::AcqRel,
-                Ordering::Relaxed,
-            ) {
-                Ok(_) => return Some((before, after)),
-                Err(actual) => word = actual,
-            }
-        }
+    pub(crate) fn apply(&self, event: Event) -> bool {
+        let next = |word: u64| Some(Gate::unpack(word).after(event)?.pack() | word & WITHDRAWN);
+        let moved = self
+            .0
+            .fetch_update(Ordering::AcqRel, Ordering::Relaxed, next);
+        moved.is_ok()
     }
 }
 
@@ -313,7 +304,6 @@ mod tests {
                     now: round,
                     lost_at: round + 10,
                 })
-                .is_some()
             };
             let claimed = std::thread::scope(|scope| {
                 let threads: Vec<_> = (0..4).map(|_| scope.spawn(claim)).collect();

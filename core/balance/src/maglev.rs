@@ -36,7 +36,11 @@ impl MaglevTable {
         let mut turns: BinaryHeap<_> = (by_weight.iter())
             .map(|(&weight, alike)| Reverse((round_of(1, weight), 1, weight, alike)))
             .collect();
-        let mut slots = Slots::new();
+        let mut slots = Slots {
+            members: vec![0; SLOTS].into(),
+            taken: Box::new([0; SLOTS.div_ceil(64)]),
+            left: SLOTS,
+        };
         let mut due = Vec::with_capacity(members.len());
         while let Some(&Reverse((round, ..))) = turns.peek().filter(|_| slots.left > 0) {
             due.clear();
@@ -73,16 +77,6 @@ struct Slots {
     /// A bit for each slot. Filling the table takes about 700,000 tests, and the bits stay in the first-level cache.
     taken: Box<[u64; SLOTS.div_ceil(64)]>,
     left: usize,
-}
-
-impl Slots {
-    fn new() -> Self {
-        Self {
-            members: vec![0; SLOTS].into(),
-            taken: Box::new([0; SLOTS.div_ceil(64)]),
-            left: SLOTS,
-        }
-    }
 }
 
 /// A member on its way through the slots.

@@ -158,14 +158,11 @@ impl Roster {
         } else {
             KEEP
         };
-        let Self {
-            slots, free, known, ..
-        } = self;
-        known.retain(|_, known| {
+        self.known.retain(|_, known| {
             let gone = known.left.is_some_and(|left| now.since(left) >= keep)
-                && slots[known.slot as usize].outstanding() == 0;
+                && self.slots[known.slot as usize].outstanding() == 0;
             if gone {
-                free.push(known.slot);
+                self.free.push(known.slot);
             }
             !gone
         });

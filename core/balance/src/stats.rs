@@ -173,7 +173,7 @@ impl EndpointStats {
         if self.row.load(Ordering::Relaxed) != 0 {
             self.row.store(0, Ordering::Relaxed);
         }
-        if report.probe && self.gate.apply(Event::Passed).is_some() {
+        if report.probe && self.gate.apply(Event::Passed) {
             // A clean slate, or the failures of before would trip it again.
             self.trips.store(0, Ordering::Relaxed);
             self.window.clear();
@@ -222,7 +222,9 @@ impl EndpointStats {
         } else {
             Event::Trip { until }
         };
-        self.gate.apply(event)?;
+        if !self.gate.apply(event) {
+            return None;
+        }
         self.trips.store(trips.saturating_add(1), Ordering::Relaxed);
         self.row.store(0, Ordering::Relaxed);
         (!was_open).then_some(Shift::Shut)
@@ -231,12 +233,8 @@ impl EndpointStats {
     /// Shuts an outlier; for how long depends on how often that happened. Whether it was open before.
     pub(crate) fn eject(&self, until: impl Fn(u32) -> Moment) -> bool {
         let times = self.ejections.load(Ordering::Relaxed).saturating_add(1);
-        let ejected = self
-            .gate
-            .apply(Event::Eject {
-                until: until(times.into()).as_millis(),
-            })
-            .is_some();
+        let until = until(times.into()).as_millis();
+        let ejected = self.gate.apply(Event::Eject { until });
         if ejected {
             self.ejections.store(times, Ordering::Relaxed);
         }

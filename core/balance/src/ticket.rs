@@ -19,34 +19,19 @@ const NUMBER_SHIFT: u32 = TURN_SHIFT + TURNS.trailing_zeros();
 /// Places tried before an old pick is pushed out.
 const TRIES: u64 = 4;
 
-/// Names one pick, for its report. Two plain numbers, so that a binding can carry them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// Names one pick, for its report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PickHandle {
     place: u32,
     word: u64,
 }
 
 impl PickHandle {
-    /// The handle as two numbers: its place, and its generation.
-    #[must_use]
-    pub const fn to_parts(self) -> (u32, u64) {
-        (self.place, self.word)
-    }
-
     /// The number of its pick, given the number of the latest one: the word has only its low bits.
     #[inline]
     pub(crate) const fn number(self, latest: u64) -> u64 {
         let shift = NUMBER_SHIFT;
         latest.wrapping_sub(latest.wrapping_sub(self.word >> shift) & (u64::MAX >> shift))
-    }
-
-    /// The handle of two numbers. Made-up ones are ignored by a report, unless they hit a pick that is under way.
-    #[must_use]
-    pub const fn from_parts(place: u32, generation: u64) -> Self {
-        Self {
-            place,
-            word: generation,
-        }
     }
 }
 
@@ -204,7 +189,7 @@ mod tests {
     #[test]
     fn a_service_nobody_calls_costs_nothing() {
         let tickets = Tickets::new(8192);
-        assert_eq!(tickets.redeem(PickHandle::from_parts(0, 0)), None);
+        assert_eq!(tickets.redeem(PickHandle { place: 0, word: 0 }), None);
         assert!(tickets.places.get().is_none());
         tickets.issue(ticket(1));
         assert_eq!(tickets.places.get().map(|places| places.len()), Some(8192));
@@ -270,13 +255,10 @@ mod tests {
             (handle.place, handle.word + 1),
             (handle.place, 0),
         ] {
-            assert_eq!(tickets.redeem(PickHandle::from_parts(place, word)), None);
+            assert_eq!(tickets.redeem(PickHandle { place, word }), None);
         }
-        let (place, generation) = handle.to_parts();
-        assert_eq!(
-            tickets.redeem(PickHandle::from_parts(place, generation)),
-            Some(ticket(3))
-        );
+
+        assert_eq!(tickets.redeem(handle), Some(ticket(3)));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use quorate_types::{DEFAULT_NAMESPACE, Error, Instance, Selector, ServiceKey, in
 use crate::Client;
 use crate::driver::dialer::{self, Dialer};
 use crate::identity::Identity;
-use crate::security::{Authentication, Security};
+use crate::security::{Authentication, Security, trimmed};
 
 /// Longest time an option may ask for.
 const MAX_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -244,10 +244,7 @@ impl Builder {
         let mut options = self.options;
         options.backup_credentials = self.security.backup_credentials(&variable)?;
         (options.tls, options.authentication) = self.security.resolve(&variable)?;
-        let variable = |name: &str| {
-            let value = input::trim(&variable(name)?).to_owned();
-            (!value.is_empty()).then_some(value)
-        };
+        let variable = |name: &str| trimmed(variable(name));
         // A program that names its servers is not redirected by the environment, not even to another namespace.
         if options.endpoints.is_empty() {
             let endpoints = variable("QUORATE_ENDPOINTS");

@@ -147,10 +147,7 @@ impl Security {
     }
 
     fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Self {
-        let text = |name| {
-            let value = input::trim(&variable(name)?).to_owned();
-            (!value.is_empty()).then_some(value)
-        };
+        let text = |name| trimmed(variable(name));
         let path = |name| text(name).map(PathBuf::from);
         Self {
             tls_ca: path("QUORATE_TLS_CA"),
@@ -247,6 +244,11 @@ fn check_paths<'a>(mut files: impl Iterator<Item = &'a PathBuf>) -> Result<(), E
         return invalid("the TLS options take the path of a PEM file, not its contents");
     }
     Ok(())
+}
+
+/// A variable's value without quotes and spaces, unless that leaves nothing.
+pub(crate) fn trimmed(value: Option<String>) -> Option<String> {
+    Some(input::trim(&value?).to_owned()).filter(|value| !value.is_empty())
 }
 
 fn is_set(secret: &SecretString) -> bool {

@@ -91,8 +91,8 @@ pub(super) fn seal(magic: &[u8; 8], header: &Header, payload: &[u8]) -> Vec<u8> 
     let written_at = written_at.unwrap_or_default().as_millis();
     let mut bytes = Vec::with_capacity(HEADER + payload.len());
     bytes.extend_from_slice(magic);
-    bytes.extend_from_slice(&FORMAT.to_le_bytes());
-    bytes.extend_from_slice(&[0; 4]);
+    bytes.put_u32_le(FORMAT);
+    bytes.put_u32_le(0);
     bytes.put_u64_le(header.cluster);
     bytes.put_u64_le(header.epoch);
     bytes.put_u64_le(header.revision);

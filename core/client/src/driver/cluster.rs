@@ -25,12 +25,6 @@ pub(crate) trait HasHeader {
     fn header(&self) -> Option<&ResponseHeader>;
 }
 
-impl HasHeader for ResponseHeader {
-    fn header(&self) -> Option<&ResponseHeader> {
-        Some(self)
-    }
-}
-
 macro_rules! has_header {
     ($($response:ty),*) => {$(
         impl HasHeader for $response {
@@ -96,10 +90,10 @@ impl Cluster {
     pub(super) fn observe(
         &self,
         baseline: KnownCluster,
-        response: &impl HasHeader,
+        header: Option<&ResponseHeader>,
         linearizable: bool,
     ) -> Verdict {
-        let Some(header) = response.header() else {
+        let Some(header) = header else {
             return Verdict::Unchanged;
         };
         let mut state = self.0.lock();
@@ -128,13 +122,13 @@ impl Cluster {
         let baseline = self.known();
         let mut first = Some((Arc::clone(&self), channel));
         let check = move |response: I| {
-            let behind = self.observe(baseline, &response, false) == Verdict::Behind;
+            let behind = self.observe(baseline, response.header(), false) == Verdict::Behind;
             let verification = first.take().filter(|_| behind).map(|(cluster, channel)| {
                 Box::pin(async move {
                     let request = requiring_leader(revision_request());
                     let read = KvClient::new(channel.clone()).range(request).await;
                     let header = or_without_keys(read, channel).await;
-                    header.map(|header| cluster.observe(baseline, &header, true))
+                    header.map(|header| cluster.observe(baseline, Some(&header), true))
                 })
             });
             async move {

@@ -68,7 +68,7 @@ impl Connection {
         let baseline = self.cluster.known();
         let read = self.send(&revision_request(), time).await;
         let header = or_without_keys(read, self.channel()).await?;
-        self.cluster.observe(baseline, &header, true);
+        self.cluster.observe(baseline, Some(&header), true);
         Ok(Response::new(header))
     }
 
@@ -90,8 +90,8 @@ impl Connection {
             request.by_itself(self.channel(), time).await?
         };
         let linearizable = request.access() >= Access::Read;
-        self.cluster
-            .observe(baseline, response.get_ref(), linearizable);
+        let header = response.get_ref().header();
+        self.cluster.observe(baseline, header, linearizable);
         Ok(response)
     }
 }

@@ -71,8 +71,8 @@ pub(super) fn closed_loops(
     let (mut run, mut made) = (Run::default(), 0);
     while let Some(Reverse((at, caller, call))) = events.pop() {
         f.now = Moment::from_nanos(at);
-        if let Some((parts, took)) = call {
-            f.report(parts, took);
+        if let Some((handle, took)) = call {
+            f.report(handle, took);
             let pause = if pause == 0 {
                 1
             } else {
@@ -81,19 +81,19 @@ pub(super) fn closed_loops(
             events.push(Reverse((at + pause, caller, None)));
         } else if made < calls {
             made += 1;
-            let (index, parts) = f.pick_parts();
+            let (index, handle) = f.pick_handle();
             let took = latencies[index].sample(&mut f.rng);
             if made > calls / 5 {
                 run.count(index, took);
             }
-            events.push(Reverse((at + took, caller, Some((parts, took)))));
+            events.push(Reverse((at + took, caller, Some((handle, took)))));
         }
     }
     run
 }
 
 /// A call that is answered at a time: when, its handle, and how long it took.
-type Answer = Reverse<(u64, (u32, u64), u64)>;
+type Answer = Reverse<(u64, PickHandle, u64)>;
 
 /// Calls come at random, `gap` apart on average; an endpoint serves one at a time, and the others wait there.
 pub(super) fn queues(
@@ -109,32 +109,31 @@ pub(super) fn queues(
     for call in 0..calls {
         arrival += Latency::Exponential(gap).sample(&mut f.rng).max(1);
         while answers.peek().is_some_and(|answer| answer.0.0 <= arrival) {
-            let Some(Reverse((at, parts, took))) = answers.pop() else {
+            let Some(Reverse((at, handle, took))) = answers.pop() else {
                 break;
             };
             f.now = Moment::from_nanos(at);
-            f.report(parts, took);
+            f.report(handle, took);
         }
         f.now = Moment::from_nanos(arrival);
-        let (index, parts) = f.pick_parts();
+        let (index, handle) = f.pick_handle();
         free_at[index] = arrival.max(free_at[index]) + service.sample(&mut f.rng);
         let took = free_at[index] - arrival;
         if call > calls / 5 {
             run.count(index, took);
         }
-        answers.push(Reverse((free_at[index], parts, took)));
+        answers.push(Reverse((free_at[index], handle, took)));
     }
     run
 }
 
 impl Fixture {
-    fn pick_parts(&mut self) -> (usize, (u32, u64)) {
+    fn pick_handle(&mut self) -> (usize, PickHandle) {
         let picked = self.pick();
-        (picked.endpoint.payload as usize, picked.handle.to_parts())
+        (picked.endpoint.payload as usize, picked.handle)
     }
 
-    fn report(&self, (place, generation): (u32, u64), took: u64) {
-        let handle = PickHandle::from_parts(place, generation);
+    fn report(&self, handle: PickHandle, took: u64) {
         assert!(
             self.balancer
                 .report(handle, Outcome::Ok, Duration::from_nanos(took), self.now)
