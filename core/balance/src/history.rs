@@ -171,10 +171,8 @@ impl History {
             self.waiting.answer(report.turn, report.now);
         }
         if outcome == Outcome::Ok && report.is_typical {
-            let (samples, before) = (
-                (self.samples.load(Relaxed) + 1).min(SAMPLES),
-                self.mean.get(),
-            );
+            let samples = (self.samples.load(Relaxed) + 1).min(SAMPLES);
+            let before = self.mean.get();
             let mean = before + (latency - before) / f32::from(samples);
             self.samples.store(samples, Relaxed);
             self.mean.set(mean);

@@ -239,11 +239,9 @@ pub(crate) async fn complete(
     if holding.is_lost() && holding.verdict().error.is_none() {
         return holding.release().await;
     }
-    let (inner, token, lost) = (
-        holding.inner().clone(),
-        holding.token(),
-        holding.lost_error(),
-    );
+    let inner = holding.inner().clone();
+    let token = holding.token();
+    let lost = holding.lost_error();
     let record = begun.end(holding.verdict().error);
     let lease = holding.into_lease();
     let txn = occurrence.complete(token, lease.id(), record).into_wire()?;

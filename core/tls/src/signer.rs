@@ -93,10 +93,8 @@ fn ecdsa_signer(sec1: &[u8], curve: Curve, point: &[u8]) -> Option<Arc<dyn Signi
     }
     // ring needs the public key, which is optional in the file, and checks that the two are a pair.
     let public = element(BIT_STRING, &[&[0], point])?;
-    let (scalar, public) = (
-        element(OCTET_STRING, &[scalar])?,
-        element(CONSTRUCTED + 1, &[&public])?,
-    );
+    let scalar = element(OCTET_STRING, &[scalar])?;
+    let public = element(CONSTRUCTED + 1, &[&public])?;
     let complete = element(SEQUENCE, &[&[INTEGER, 1, 1], &scalar, &public])?;
     any_supported_type(&PrivateKeyDer::Sec1(complete.into())).ok()
 }

@@ -239,10 +239,8 @@ impl<'a> Listener<'a> {
 
     /// Returns whether the stream stays open.
     fn take(&mut self, event: ConfigEvent) -> bool {
-        let (shared, cluster) = (
-            &self.subscriber.shared,
-            event.header.map_or(0, |header| header.cluster_id),
-        );
+        let shared = &self.subscriber.shared;
+        let cluster = event.header.map_or(0, |header| header.cluster_id);
         let is_heartbeat = event.update.is_none() && event.refusal.is_none();
         let is_behind = |known: Known| {
             event.is_stale
@@ -388,10 +386,8 @@ pub(super) fn form_of(state: &ConfigState) -> ConfigForm {
 }
 
 fn values_of(update: &ConfigUpdate) -> Vec<ConfigValue> {
-    let (values, version) = (
-        ConfigValues::decode(&*update.data),
-        update.version.cast_signed(),
-    );
+    let values = ConfigValues::decode(&*update.data);
+    let version = update.version.cast_signed();
     Vec::from_iter(values.unwrap_or_default().entries.iter().map(|entry| {
         ConfigValue::of_document(&entry.key, entry.value.as_bytes(), version, entry.is_secret)
     }))

@@ -88,10 +88,8 @@ impl Names {
 
     fn of_service(&self, service: &ServiceKey, selector: &str, extension: &str) -> FileName {
         let (namespace, name) = (service.namespace(), service.name());
-        let (label, key) = (
-            format!("{namespace}.{name}"),
-            format!("{namespace}\0{name}"),
-        );
+        let label = format!("{namespace}.{name}");
+        let key = format!("{namespace}\0{name}");
         let scoped = format!("{}\0{key}\0{selector}", self.scope);
         FileName {
             own: safe_name(&label, &scoped, extension),

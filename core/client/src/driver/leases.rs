@@ -378,10 +378,8 @@ pub(crate) async fn renew(calls: &Calls, id: i64) -> Result<bool, Error> {
 pub(crate) async fn keep_renewing(inner: &Inner, id: i64, ttl: Duration) {
     // A call pauses for up to half of its timeout, and servers that return keep the lease for only one TTL.
     let timeout = (ttl / 2).clamp(LONGEST_WAIT, MAX_PATIENCE);
-    let (calls, mut backoff) = (
-        inner.calls.ungated().with_timeout(timeout),
-        Backoff::default(),
-    );
+    let calls = inner.calls.ungated().with_timeout(timeout);
+    let mut backoff = Backoff::default();
     loop {
         match renew(&calls, id).await {
             Ok(true) => tokio::time::sleep(ttl / 3).await,

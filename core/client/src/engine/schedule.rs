@@ -172,10 +172,8 @@ impl Planner {
         if let Some(own) = running.kvs.iter().find(|kv| Some(kv.lease) == lease) {
             return Step::Claimed(time_of(&own.key).unwrap_or(0), own.create_revision);
         }
-        let (under_way, begun) = (
-            BTreeSet::from_iter(times(running)),
-            BTreeSet::from_iter(times(unfinished)),
-        );
+        let under_way = BTreeSet::from_iter(times(running));
+        let begun = BTreeSet::from_iter(times(unfinished));
         self.seen = &(&self.seen | &under_way) & &begun;
         let is_in_force = as_read(self.job.key(SCHEDULE), schedule);
         let stored = match schedule.and_then(|kv| decode::<StoredSchedule>(&kv.value)) {

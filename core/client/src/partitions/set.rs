@@ -99,10 +99,8 @@ impl Partitions {
         stored: Option<&KeyValue>,
     ) -> Result<(Compare, Option<Op>), Error> {
         self.check_set(stored.map(|kv| decode(&kv.value)))?;
-        let (key, revision) = (
-            self.key(keys::SET, ""),
-            stored.map_or(0, |kv| kv.mod_revision),
-        );
+        let key = self.key(keys::SET, "");
+        let revision = stored.map_or(0, |kv| kv.mod_revision);
         let create = (revision == 0).then(|| Op::put(&*key, encode(&Set { count: self.count })));
         Ok((Compare::written_at(key, revision), create))
     }

@@ -193,10 +193,8 @@ impl Queue {
             queue: self.name().to_owned(),
             stated: Some(self.remote.stated.clone()),
         };
-        let (calls, operation) = (
-            &self.remote.client.inner.calls,
-            self.remote.operation("read queue"),
-        );
+        let calls = &self.remote.client.inner.calls;
+        let operation = self.remote.operation("read queue");
         let call = |mut queues: Queues, request| async move { queues.get_queue(request).await };
         Ok(read(calls, operation, request, call).await?.into())
     }
@@ -214,10 +212,8 @@ impl Queue {
             ItemState::Delayed => State::Delayed,
             ItemState::Dead => State::Dead,
         };
-        let (calls, operation) = (
-            &self.remote.client.inner.calls,
-            self.remote.operation("read queue"),
-        );
+        let calls = &self.remote.client.inner.calls;
+        let operation = self.remote.operation("read queue");
         let (mut items, mut after) = (Vec::new(), Vec::new());
         loop {
             let request = ListQueueItemsRequest {

@@ -260,10 +260,8 @@ impl<G: Guard> Shared<G> {
         let Some(cause) = fence.hold.outlasted() else {
             return;
         };
-        let (guard, count) = (
-            guard.take(),
-            self.abandoned.clone().try_acquire_owned().ok(),
-        );
+        let guard = guard.take();
+        let count = self.abandoned.clone().try_acquire_owned().ok();
         let is_too_many = count.is_none();
         let lane = place.upgrade().and_then(|place| {
             let mut place = place.lock();

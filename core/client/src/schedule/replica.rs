@@ -115,10 +115,8 @@ impl Replica {
                 continue;
             };
             self.spare.take_if(|spare| spare.lease.is_lost());
-            let (lease, begun) = (
-                self.spare.as_ref().map(|spare| spare.lease.id()),
-                Begun::now(),
-            );
+            let lease = self.spare.as_ref().map(|spare| spare.lease.id());
+            let begun = Begun::now();
             let (time, token) = match self.planner.decide(&result, now(), lease, &begun.record) {
                 Step::Claimed(time, token) => (time, token),
                 Step::Claim(time, txn) => match self.send(txn).await? {

@@ -178,10 +178,8 @@ pub fn pick<T: Copy>(
     let keyed = table.keyed(call, context);
     let context = keyed.as_ref().unwrap_or(context);
     let route = table.route(call);
-    let (lane, split) = (
-        table.lane(call),
-        table.split(route, call, context.hash, rng),
-    );
+    let lane = table.lane(call);
+    let split = table.split(route, call, context.hash, rng);
     // Most calls need only the split.
     if lane.is_none()
         && context.exclude.is_empty()

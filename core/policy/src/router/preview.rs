@@ -169,10 +169,8 @@ fn sweep<'a, P>(
     let context = &PickContext::at(Moment::default());
     let mut counts = BTreeMap::new();
     for bucket in 0..BUCKETS {
-        let (spill, zone) = (
-            bucket.wrapping_mul(SPILL_STEP),
-            bucket.wrapping_mul(ZONE_STEP),
-        );
+        let spill = bucket.wrapping_mul(SPILL_STEP);
+        let zone = bucket.wrapping_mul(ZONE_STEP);
         let draw = sticky.map_or(
             Draw {
                 bucket,

@@ -142,10 +142,8 @@ impl Mirror {
 
     /// A copy that can go back through the states that no earlier copy has had.
     pub(super) fn fork(&mut self) -> Self {
-        let (undo, undo_bytes) = (
-            std::mem::take(&mut self.undo),
-            std::mem::take(&mut self.undo_bytes),
-        );
+        let undo = std::mem::take(&mut self.undo);
+        let undo_bytes = std::mem::take(&mut self.undo_bytes);
         self.is_forked = true;
         Self {
             undo,
