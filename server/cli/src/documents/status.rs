@@ -13,7 +13,7 @@ use quorate_proto::v1::{
 };
 use quorate_server_admin::Admin;
 use quorate_server_base::failure::{Exit, Failure, warn};
-use quorate_types::input;
+use quorate_types::{Backoff, input};
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -240,7 +240,8 @@ impl Waiting {
 
 /// Waits for the listeners' verdicts on a current version until the deadline. The change has succeeded whatever they say.
 async fn warn_if_rejected(context: &Context, key: ServiceKey, version: u64, deadline: Instant) {
-    let (mut latest, mut pause) = (ConfigStatusResponse::default(), POLL_INTERVAL / 64);
+    let mut latest = ConfigStatusResponse::default();
+    let mut backoff = Backoff::new(POLL_INTERVAL / 64, POLL_INTERVAL / 2);
     while let Ok(Ok(status)) = timeout_at(deadline, get(context, &key, 1)).await {
         let current = status.document.iter().find_map(|own| own.current.as_ref());
         if [number(current), status.version] != [version; 2] {
@@ -250,8 +251,7 @@ async fn warn_if_rejected(context: &Context, key: ServiceKey, version: u64, dead
         if is_settled(&latest) {
             break;
         }
-        sleep(pause).await;
-        pause = (POLL_INTERVAL / 2).min(pause * 2);
+        sleep(backoff.pause()).await;
     }
     if let Some(why) = first_rejection(&latest) {
         let (name, rejected, total) = (full_name(&key), latest.rejected, latest.total);
@@ -359,10 +359,10 @@ async fn next_step(
     last: Option<quorate_proto::v1::RolloutEvent>,
     shown: &RefCell<String>,
 ) -> Result<ConfigStatusResponse, Failure> {
-    let (mut heard, mut pause) = (Instant::now(), POLL_INTERVAL / 16);
+    let mut heard = Instant::now();
+    let mut backoff = Backoff::new(POLL_INTERVAL / 16, POLL_INTERVAL);
     loop {
-        sleep(pause).await;
-        pause = POLL_INTERVAL.min(pause * 2);
+        sleep(backoff.pause()).await;
         let status = match get(context, key, 1).await {
             Err(failure) if failure.exit() == Exit::Unavailable && heard.elapsed() < MAX_OUTAGE => {
                 shown.replace(failure.to_string());

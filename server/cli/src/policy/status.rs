@@ -13,6 +13,7 @@ use quorate_server_base::readable::duration;
 use quorate_server_catalog::policies::DEFAULTS;
 use quorate_server_config::near_misses;
 use quorate_traffic::view::UNNAMED;
+use quorate_types::Backoff;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -129,7 +130,8 @@ pub(super) async fn wait(
 ) -> Result<Statuses, Failure> {
     let latest = Mutex::new("waiting for the clients".to_owned());
     let polling = async {
-        let (start, mut pause, mut done) = (Instant::now(), FIRST_POLL, Statuses::new());
+        let (start, mut done) = (Instant::now(), Statuses::new());
+        let mut backoff = Backoff::new(FIRST_POLL, LONGEST_POLL);
         loop {
             let queries = stream::iter(pending).map(|service| fetch(connection, service));
             let found: Statuses = queries.buffered(CONCURRENT_QUERIES).try_collect().await?;
@@ -143,8 +145,7 @@ pub(super) async fn wait(
             };
             *latest.lock() = summary(service, status);
             pending = rest.into_iter().map(|(service, _)| service).collect();
-            tokio::time::sleep(pause.min(left)).await;
-            pause = (pause * 2).min(LONGEST_POLL);
+            tokio::time::sleep(backoff.pause().min(left)).await;
         }
     };
     progress::during(|| latest.lock().clone(), polling).await

@@ -14,6 +14,7 @@ use quorate_proto::v1::{self, PeerRequests};
 use quorate_raft::{Member, PeerAnswer, PeerError, PeerRequest, answering};
 use quorate_server_base::dial::{is_tls_failure, readable};
 use quorate_server_base::peer_client::{CONNECT_WITHIN, client, connect};
+use quorate_types::Backoff;
 use tokio::sync::{Notify, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -142,7 +143,7 @@ fn request_bytes(request: &PeerRequest) -> usize {
 /// Connects whenever there is something to send, and after a connection broke: a stream shows that this process lives.
 async fn run(shared: Arc<Shared>) {
     shared.admission.until_open().await;
-    let mut pause = SHORTEST_PAUSE;
+    let mut backoff = Backoff::new(SHORTEST_PAUSE, LONGEST_PAUSE);
     let mut last_told = None;
     shared.outbox.until_waiting().await;
     for attempt in 0.. {
@@ -167,7 +168,7 @@ async fn run(shared: Arc<Shared>) {
             last_told = Some(why.clone());
         }
         if was_up {
-            pause = SHORTEST_PAUSE;
+            backoff.reset();
         }
         *shared.down.lock() = Some(why.clone());
         for (_, replier) in shared.outbox.drain() {
@@ -175,12 +176,12 @@ async fn run(shared: Arc<Shared>) {
             // Those who gave up are gone.
             let _ = replier.send(Err(PeerError::not_sent(why.clone())));
         }
+        let pause = backoff.pause();
         let this_time = if refused { REFUSED_PAUSE } else { pause };
         tokio::select! {
             () = tokio::time::sleep(this_time.mul_f64(0.5 + fastrand::f64() / 2.0)) => {}
             () = shared.is_back.notified(), if !refused && !was_up => {}
         }
-        pause = (pause * 2).min(LONGEST_PAUSE);
         *shared.down.lock() = None;
         if !was_up {
             shared.outbox.until_waiting().await;

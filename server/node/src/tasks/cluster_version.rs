@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_server_base::failure::Failure;
 use quorate_server_base::version;
 use quorate_server_data_dir::DataDir;
+use quorate_types::Backoff;
 
 use crate::member::{Member, versions};
 
@@ -14,7 +15,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Raises the version whenever this member leads and all members allow it. Returns at the newest supported one.
 pub async fn raise(member: Member) {
-    let mut pause = MIN_PAUSE;
+    let mut backoff = Backoff::new(MIN_PAUSE, MAX_PAUSE);
     let mut logged = String::new();
     let held = member.options().max_cluster_version;
     let current = member.options().cluster_version.get();
@@ -28,7 +29,7 @@ pub async fn raise(member: Member) {
         if current >= version::SUPPORTED {
             return;
         }
-        let next = current + 1;
+        let (next, pause) = (current + 1, backoff.pause());
         if member.node().is_leader() && current < version::FLOOR {
             if let Err(status) = member.record_floor().await {
                 tracing::debug!(%status, "cannot record the cluster version; will retry");
@@ -50,7 +51,6 @@ pub async fn raise(member: Member) {
             }
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(MAX_PAUSE);
     }
 }
 

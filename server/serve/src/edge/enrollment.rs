@@ -18,7 +18,7 @@ use quorate_server_catalog::installation::usable_addresses;
 use quorate_server_config::{Config, Issued, SecureSettings};
 use quorate_server_edge::node::{Directory, EdgeNode, Seeds};
 use quorate_tls::Connector;
-use quorate_types::Error;
+use quorate_types::{Backoff, Error};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
@@ -331,14 +331,14 @@ impl Enrollment {
 }
 
 pub(super) struct Retry {
-    pause: Duration,
+    backoff: Backoff,
     warn_at: Instant,
 }
 
 impl Retry {
     pub(super) fn new() -> Self {
         Self {
-            pause: MIN_RETRY,
+            backoff: Backoff::new(MIN_RETRY, MAX_RETRY),
             warn_at: Instant::now(),
         }
     }
@@ -348,8 +348,7 @@ impl Retry {
             tracing::warn!("{what}; still trying: {why}");
             self.warn_at = Instant::now() + WARNING_INTERVAL;
         }
-        sleep(self.pause).await;
-        self.pause = MAX_RETRY.min(2 * self.pause);
+        sleep(self.backoff.pause()).await;
     }
 }
 
