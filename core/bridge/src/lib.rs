@@ -1,7 +1,6 @@
 //! What every language binding shares, without any FFI type.
 //!
-//! A binding translates names and values; what is hard about living inside somebody else's
-//! process is here, once:
+//! What is hard about living inside somebody else's process is here, once for all bindings:
 //! - [`fork`]: noticing that this process is a forked child, and keeping it off what it inherited;
 //! - [`runtime`]: the threads the client works on, made at first use, stopped within a bound;
 //! - [`lease`]: stopping those threads when nothing uses them;
