@@ -12,7 +12,13 @@ const EDGES: usize = 5;
 
 #[test]
 fn simulation_no_consumer_loses_a_live_instance() {
-    for_each_seed("the registry's edges", |seed| Simulation::new(seed).run());
+    for_each_seed("the registry's edges", |seed| {
+        let faults = Simulation::new(seed).run();
+        // `make verify` keeps this seed, which has failed.
+        if seed == 83 {
+            assert_eq!(faults, [6, 1, 0, 2, 6, 2, 2, 4]);
+        }
+    });
 }
 
 struct Simulation {
@@ -69,18 +75,21 @@ impl Simulation {
         }
     }
 
-    fn run(mut self) {
+    /// Returns the kinds of the faults.
+    fn run(mut self) -> Vec<u8> {
         self.pass(8, true);
+        let mut faults = Vec::new();
         for _ in 0..8 {
             self.cluster.has_quorum = self.random.u8(..4) > 0;
-            self.strike();
+            faults.push(self.strike());
             self.pass(if self.cluster.members > 16 { 5 } else { 4 }, false);
             self.assert_current();
         }
+        faults
     }
 
-    /// One fault, and its end.
-    fn strike(&mut self) {
+    /// One fault, and its end. Returns its kind.
+    fn strike(&mut self) -> u8 {
         let index = self.random.usize(..EDGES);
         let (edge, member) = (
             self.edges[index],
@@ -139,6 +148,7 @@ impl Simulation {
                 self.pass(long, true);
             }
         }
+        fault
     }
 
     fn move_programs(&mut self, from: usize) {
