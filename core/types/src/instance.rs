@@ -393,6 +393,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::ErrorCode;
 
     #[test]
     fn addresses_are_checked() {

@@ -40,6 +40,7 @@ pub fn state_prefix(kind: &str, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ErrorCode;
 
     #[test]
     fn state_is_beside_the_name_and_never_under_another_state() {

@@ -8,6 +8,7 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::*;
+use crate::ErrorCode;
 
 const SECONDS: Option<Duration> = Some(Duration::from_secs(1));
 
