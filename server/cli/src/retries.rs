@@ -17,7 +17,7 @@ const NOTICES: &str = "quorate::notice";
 /// The modules whose notices are shown. Commands report outages and evictions in their own way.
 const SHOWN: [&str; 3] = [
     "quorate::partitions",
-    "quorate::registration::address",
+    "quorate::registration",
     "quorate::schedule::replica",
 ];
 
