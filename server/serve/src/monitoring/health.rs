@@ -86,15 +86,17 @@ pub(super) fn router() -> Router<Watched> {
     let mut router = Router::new()
         .route("/health", get(health))
         .route("/readyz/registry", get(readyz_registry));
-    for (path, probes) in [("/livez", LIVENESS), ("/readyz", READINESS)] {
+    for (path, path_of_one, probes) in [
+        ("/livez", "/livez/{check}", LIVENESS),
+        ("/readyz", "/readyz/{check}", READINESS),
+    ] {
         let all = move |State(watched), RawQuery(query)| async move {
             Options::parse(query).run(&watched, probes).await
         };
         let one = move |State(watched), Path::<String>(name), RawQuery(query)| async move {
             one_of(probes, &name, &watched, query).await
         };
-        router = router.route(path, get(all));
-        router = router.route(&format!("{path}/{{check}}"), get(one));
+        router = router.route(path, get(all)).route(path_of_one, get(one));
     }
     router
 }
