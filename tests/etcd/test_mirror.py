@@ -337,8 +337,8 @@ def test_a_second_promotion_does_not_hide_the_old_primarys_writes(servers):
     put(east, "shared")
     mirror(east, west, "--once")
     put(east, "unreplicated")
-    for change in ("promote", "demote", "promote"):
-        standby(west, change)
+    for change in ("promote --yes", "demote", "promote --yes"):
+        standby(west, *change.split())
     standby(east, "demote")
     assert "--discard-writes" in refusal(west, east)
     assert len(state(east)[1]) == 2
