@@ -135,6 +135,8 @@ async fn a_snapshot_comes_back_in_three_new_members() -> Result<()> {
             &name,
             "--initial-cluster",
             &initial,
+            "--bump-revision",
+            "0",
         ])?;
     }
     for number in 0..3 {

@@ -248,7 +248,7 @@ async fn a_bumped_restore_continues_above_the_old_revisions() -> Result<()> {
     }
     // A snapshot of a bumped store is an ordinary snapshot.
     save(&server, file.path())?;
-    restore(&mut server, file.path(), &[])?;
+    restore(&mut server, file.path(), &["--bump-revision", "0"])?;
     server.restart()?;
     ensure!(write(&server, "next").await? == saved + 1003);
     Ok(())
