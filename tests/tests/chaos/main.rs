@@ -163,7 +163,10 @@ async fn run(
         tokio::time::sleep(step.lasts).await;
         heal(&step.faults, cluster, hosts)?;
         let upgrades_due = 2 * members * done / plan.len();
-        while let Some(number) = outdated.pop_if(|number| members - *number <= upgrades_due) {
+        // Removing the last member of the older release raises the cluster version, so that release could not replace it.
+        let is_last_struck = matches!(step.accident, Some((_, number)) if outdated == [number]);
+        let is_due = |number: &mut usize| is_last_struck || members - *number <= upgrades_due;
+        while let Some(number) = outdated.pop_if(is_due) {
             println!("Upgrade({number})");
             accidents::upgrade(cluster, number).await?;
         }
