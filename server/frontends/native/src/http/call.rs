@@ -1,4 +1,4 @@
-//! What most handlers begin and end with: a known caller, the service that it calls, and a reply in JSON.
+//! The extractor of a handler's service and known caller, and the types of its reply.
 
 use axum::Json;
 use axum::extract::FromRequestParts;
