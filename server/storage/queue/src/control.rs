@@ -116,7 +116,7 @@ impl<K: KeysMut> Queue<K> {
             doomed.extend(self.inbox(MAX_MOVED, up_to)?);
             entries = (self.keys).first(&self.layout.directory(DUE), MAX_MOVED, up_to)?;
             for (entry, _) in &entries {
-                let (time, id) = self.layout.time_in(DUE, entry);
+                let (time, id) = self.layout.due_of(entry);
                 doomed.push((id.to_vec(), Place::Delayed(time)));
             }
             // A Go consumer leaves the name of an item behind.

@@ -9,7 +9,6 @@ pub(crate) const CLAIMED: &str = "claimed/";
 pub(crate) const DEAD: &str = "dead/";
 pub(crate) const DELAYED: &str = "delayed/";
 pub(crate) const DUE: &str = "due/";
-pub(crate) const EXPIRY: &str = "expiry/";
 pub(crate) const IDEMPOTENCY: &str = "idempotency/";
 /// Release 0.5.0 stores a delayed item as a claimed one with this key, on a lease that nobody renews.
 pub(crate) const LEASED_DELAYS: &str = "delays/";
@@ -104,23 +103,23 @@ impl Layout {
         key.get(start..).unwrap_or_default()
     }
 
-    /// An entry of an index that is sorted by time.
-    pub(crate) fn timed(&self, index: &str, time_ms: u64, name: &[u8]) -> Vec<u8> {
-        self.key(index, [format!("{time_ms:015}-").as_bytes(), name].concat())
+    /// A delayed item's entry in the index of due times.
+    pub(crate) fn due_key(&self, time_ms: u64, id: &[u8]) -> Vec<u8> {
+        self.key(DUE, [format!("{time_ms:015}-").as_bytes(), id].concat())
     }
 
-    /// The time and the name of such an entry.
-    pub(crate) fn time_in<'a>(&self, index: &str, key: &'a [u8]) -> (u64, &'a [u8]) {
-        let entry = self.name_in(index, key);
+    /// The time and the id of such an entry.
+    pub(crate) fn due_of<'a>(&self, key: &'a [u8]) -> (u64, &'a [u8]) {
+        let entry = self.name_in(DUE, key);
         let time = number(entry.get(..TIME_DIGITS).unwrap_or_default());
         (time, entry.get(TIME_DIGITS + 1..).unwrap_or_default())
     }
 
     /// The entries whose time has come.
-    pub(crate) fn until(&self, index: &str, now_ms: u64) -> Span {
+    pub(crate) fn due_until(&self, now_ms: u64) -> Span {
         Span {
-            start: self.key(index, ""),
-            end: self.timed(index, now_ms.saturating_add(1), b""),
+            start: self.key(DUE, ""),
+            end: self.due_key(now_ms.saturating_add(1), b""),
         }
     }
 
@@ -198,7 +197,7 @@ fn escape(name: &str) -> String {
     name.replace('%', "%25").replace('/', "%2F")
 }
 
-fn number(digits: &[u8]) -> u64 {
+pub(crate) fn number(digits: &[u8]) -> u64 {
     from_utf8(digits).map_or(0, |digits| digits.parse().unwrap_or(0))
 }
 

@@ -79,10 +79,12 @@ pub trait KeysMut: Keys {
     fn revision(&self) -> i64;
     /// Gives the following changes a later revision than those so far.
     fn next_revision(&mut self);
-    /// Whether a lease exists.
-    fn has_lease(&self, id: i64) -> bool;
+    /// The number of a lease's keys; `None` if it does not exist.
+    fn lease_size(&self, id: i64) -> Option<usize>;
     /// Grants a lease, and returns whether that has succeeded.
     fn grant(&mut self, id: i64, ttl_seconds: i64) -> bool;
+    /// Grants a lease that belongs to no user, and returns its id.
+    fn grant_shared(&mut self, ttl_seconds: i64) -> i64;
 }
 
 /// One queue of a store, at one time.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::layout::{CLAIMED, DEAD, DELAYED, DUE, LEASED_DELAYS, OWNERS, READY, Span};
+use crate::layout::{CLAIMED, DEAD, DELAYED, LEASED_DELAYS, OWNERS, READY, Span};
 use crate::record::{Header, Record};
 use crate::{Found, Keys, KeysMut, Queue};
 
@@ -112,7 +112,7 @@ impl<K: Keys> Queue<K> {
         match place {
             Place::Inbox(_) | Place::Ready => self.layout.name_key(id),
             Place::Claimed => Some(self.layout.key(OWNERS, id)),
-            Place::Delayed(due) => Some(self.layout.timed(DUE, *due, id)),
+            Place::Delayed(due) => Some(self.layout.due_key(*due, id)),
             Place::Dead => None,
         }
     }

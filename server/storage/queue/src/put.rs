@@ -1,22 +1,45 @@
-//! Adding items once: the receipts of senders, idempotency keys, and the end of both.
+//! Adding items once, with a note of each sender's last put and of each idempotency key.
+//!
+//! Notes end with a lease, because a new leader's clock can be hours ahead just when puts are repeated.
+//! All queues share these leases, so that their number does not grow with that of the queues.
 
 use quorate_proto::v1::{NewQueueItem, QueueOutcome, QueuePut, QueueReceipt};
 use serde::{Deserialize, Serialize};
 
-use crate::layout::{ACCEPTED, EXPIRY, IDEMPOTENCY, Layout, new_id};
+use crate::layout::{ACCEPTED, IDEMPOTENCY, Layout, new_id, number};
 use crate::record::{Header, Record};
 use crate::{KeysMut, Queue, Stated};
 
 /// A sender repeats a put for 30 s; a copy may also wait in a member that is frozen.
-const SENDER_MS: u64 = 600_000;
-const IDEMPOTENCY_MS: u64 = 3_600_000;
+const SENDERS: Kind = Kind {
+    last_lease: b"__quorate/queue-leases/accepted",
+    lifetime_ms: 600_000,
+    shared_ms: 600_000,
+};
+const IDEMPOTENCY_KEYS: Kind = Kind {
+    last_lease: b"__quorate/queue-leases/idempotency",
+    lifetime_ms: 3_600_000,
+    shared_ms: 60_000,
+};
+/// The end of a lease deletes its keys in one revision.
+const MAX_NOTES_PER_LEASE: usize = 4096;
 /// The stored size of an item beside its value and labels, about.
 const OVERHEAD_BYTES: usize = 80;
+
+/// A kind of note.
+struct Kind {
+    /// This key is on the newest lease, and its value is the time of the grant.
+    last_lease: &'static [u8],
+    /// The shortest life of a note.
+    lifetime_ms: u64,
+    /// For this long after its grant, a lease takes new notes.
+    shared_ms: u64,
+}
 
 /// A note that a sender's put, or an item with an idempotency key, has been applied.
 #[derive(Default, Deserialize, Serialize)]
 struct Note {
-    expires: u64,
+    time: u64,
     revision: i64,
     /// The put's sequence number, or the item's index in its put.
     number: u64,
@@ -38,10 +61,8 @@ pub fn added_bytes(queue: &str, put: &QueuePut) -> (Vec<u8>, usize) {
 
 impl<K: KeysMut> Queue<K> {
     pub(crate) fn put(&mut self, stated: &Stated, put: QueuePut) -> Result<QueueOutcome, K::Error> {
-        let (mut outcome, sender) = (
-            QueueOutcome::default(),
-            format!("{ACCEPTED}{:x}", put.sender),
-        );
+        let mut outcome = QueueOutcome::default();
+        let sender = self.layout.key(ACCEPTED, format!("{:x}", put.sender));
         let last = self.note(&sender)?;
         let earlier = last.filter(|last| last.number >= put.sequence);
         if earlier.is_none()
@@ -50,19 +71,17 @@ impl<K: KeysMut> Queue<K> {
             outcome.refusal = Some(refusal);
             return Ok(outcome);
         }
-        let (is_repeat, count) = (earlier.is_some(), put.items.len());
+        let (is_repeat, mut key_lease) = (earlier.is_some(), None);
         let (revision, put_ms) = match earlier {
-            Some(earlier) => (earlier.revision, earlier.expires.saturating_sub(SENDER_MS)),
+            Some(earlier) => (earlier.revision, earlier.time),
             None => (self.keys.revision(), self.now_ms),
         };
         for (index, item) in put.items.into_iter().enumerate() {
             let number = index as u64;
-            let key = (item.idempotency_key).map(|key| format!("{IDEMPOTENCY}{key}"));
+            let key = (item.idempotency_key).map(|key| self.layout.key(IDEMPOTENCY, key));
             let note = key.as_deref().map(|key| self.note(key)).transpose()?;
-            let is_added = note.flatten().is_none_or(|note| match is_repeat {
-                true => (note.revision, note.number) == (revision, number),
-                false => note.expires <= self.now_ms,
-            });
+            let is_own = |note: Note| (note.revision, note.number) == (revision, number);
+            let is_added = note.flatten().is_none_or(|note| is_repeat && is_own(note));
             let name = item.name.as_deref();
             let due_ms = (item.delay_ms > 0).then(|| put_ms.saturating_add(item.delay_ms));
             let id = new_id(item.priority, (revision, index), due_ms, name);
@@ -75,61 +94,53 @@ impl<K: KeysMut> Queue<K> {
                 let (id, value) = (id.clone().into(), item.value.into());
                 let place = self.after_delay(item.delay_ms);
                 self.file(&mut Record { id, header, value }, None, &place);
-                key.map(|key| self.write_note(&key, IDEMPOTENCY_MS, number))
-                    .transpose()?;
+                if let Some(key) = key {
+                    let lease = key_lease.map_or_else(|| self.lease_for(&IDEMPOTENCY_KEYS), Ok)?;
+                    key_lease = Some(lease);
+                    self.write_note(key, number, lease);
+                }
             }
             let id = if is_added { id } else { String::new() };
             outcome.receipts.push(QueueReceipt { id, is_added });
         }
         if !is_repeat && put.sender != 0 {
-            self.write_note(&sender, SENDER_MS, put.sequence)?;
+            let lease = self.lease_for(&SENDERS)?;
+            self.write_note(sender, put.sequence, lease);
         }
-        // A put adds fewer notes than this.
-        self.forget(2 * count + 2)?;
         Ok(outcome)
     }
 
-    /// An idempotency key of release 0.5.0 has another value, and ends with its lease.
-    fn note(&self, name: &str) -> Result<Option<Note>, K::Error> {
-        let leased = Note {
-            expires: u64::MAX,
-            ..Note::default()
-        };
-        let row = self.keys.get(&self.layout.key(name, ""))?;
-        Ok(row.map(|row| serde_json::from_slice(&row.value).unwrap_or(leased)))
+    /// An idempotency key of release 0.5.0 has another value, which matches no put.
+    fn note(&self, key: &[u8]) -> Result<Option<Note>, K::Error> {
+        let row = self.keys.get(key)?;
+        Ok(row.map(|row| serde_json::from_slice(&row.value).unwrap_or_default()))
     }
 
-    fn write_note(&mut self, name: &str, lifetime_ms: u64, number: u64) -> Result<(), K::Error> {
-        let (key, expires) = (self.layout.key(name, ""), self.now_ms + lifetime_ms);
-        if self.keys.get(&key)?.is_none() {
-            let entry = self.layout.timed(EXPIRY, expires, name.as_bytes());
-            self.keys.put(entry, Vec::new(), 0);
-        }
+    fn write_note(&mut self, key: Vec<u8>, number: u64, lease: i64) {
         let note = Note {
-            expires,
+            time: self.now_ms,
             revision: self.keys.revision(),
             number,
         };
         let value = serde_json::to_vec(&note).unwrap_or_default();
-        self.keys.put(key, value, 0);
-        Ok(())
+        self.keys.put(key, value, lease);
     }
 
-    /// Deletes up to `limit` notes that have expired. The entry of a note that was written again moves to its new time.
-    pub(crate) fn forget(&mut self, limit: usize) -> Result<(), K::Error> {
-        let expired = self.layout.until(EXPIRY, self.now_ms);
-        for (entry, _) in self.keys.first(&expired, limit, i64::MAX)? {
-            self.keys.delete(&entry);
-            let name = String::from_utf8_lossy(self.layout.time_in(EXPIRY, &entry).1);
-            match self.note(&name)?.map(|note| note.expires) {
-                None | Some(u64::MAX) => {}
-                Some(expires) if expires > self.now_ms => {
-                    let entry = self.layout.timed(EXPIRY, expires, name.as_bytes());
-                    self.keys.put(entry, Vec::new(), 0);
-                }
-                Some(_) => _ = self.keys.delete(&self.layout.key(&name, "")),
+    /// The lease for one put's notes of a kind. It is granted if the last one is too old or full.
+    fn lease_for(&mut self, kind: &Kind) -> Result<i64, K::Error> {
+        if let Some(last) = self.keys.get(kind.last_lease)? {
+            let granted = number(&last.value);
+            let is_recent =
+                (granted..granted.saturating_add(kind.shared_ms)).contains(&self.now_ms);
+            let size = self.keys.lease_size(last.lease);
+            if is_recent && size.is_some_and(|size| size < MAX_NOTES_PER_LEASE) {
+                return Ok(last.lease);
             }
         }
-        Ok(())
+        let ttl_seconds = (kind.lifetime_ms + kind.shared_ms) / 1000;
+        let lease = self.keys.grant_shared(ttl_seconds.cast_signed());
+        let granted = self.now_ms.to_string();
+        self.keys.put(kind.last_lease.into(), granted.into(), lease);
+        Ok(lease)
     }
 }

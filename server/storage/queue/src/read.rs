@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_proto::v1::list_queue_items_request::State;
 use quorate_proto::v1::{QueueItems, QueueSettings, QueueSummary};
 
-use crate::layout::{CLAIMED, DEAD, DUE, EXPIRY, LEASED_DELAYS, OWNERS, PAUSED, READY, WAITERS};
+use crate::layout::{CLAIMED, DEAD, DUE, LEASED_DELAYS, OWNERS, PAUSED, READY, WAITERS};
 use crate::places::{Located, Place};
 use crate::{Found, Keys, Queue, Stated};
 
@@ -22,7 +22,7 @@ pub enum Outlook {
     Called,
     /// The consumer is first, and waits for a change of the [sources](crate::Layout::sources), or until this time.
     First {
-        /// The next due time, or the end of a note.
+        /// The next due time.
         until_ms: Option<u64>,
     },
     /// The consumer waits for a change of another waiter's key.
@@ -82,9 +82,7 @@ impl<K: Keys> Queue<K> {
         };
         // Without a consumer, no sweep returns the items whose delay or claim has ended.
         let due = self.keys.first(&self.layout.directory(DUE), 1, i64::MAX)?;
-        let due = due
-            .first()
-            .map(|(key, _)| age(self.layout.time_in(DUE, key).0));
+        let due = due.first().map(|(key, _)| age(self.layout.due_of(key).0));
         let mut waited = oldest(READY, Place::Ready)?.max(due.unwrap_or_default());
         if self.count(OWNERS)? == 0 {
             waited = waited.max(oldest(CLAIMED, Place::Claimed)?);
@@ -142,7 +140,7 @@ impl<K: Keys> Queue<K> {
             OWNERS if (self.keys.get(&self.layout.key(LEASED_DELAYS, id))?).is_some() => {
                 return Ok(None);
             }
-            DUE => (self.layout.time_in(DUE, &found.0).1, Place::Delayed(0)),
+            DUE => (self.layout.due_of(&found.0).1, Place::Delayed(0)),
             READY => (id, Place::Ready),
             DEAD => (id, Place::Dead),
             _ => (id, Place::Claimed),
@@ -171,11 +169,9 @@ impl<K: Keys> Queue<K> {
         };
         Ok(match rank {
             Some(rank) if rank < supply => Outlook::Called,
-            Some(0) => {
-                let times = [self.next_time(DUE)?, self.next_time(EXPIRY)?];
-                let until_ms = times.into_iter().flatten().min();
-                Outlook::First { until_ms }
-            }
+            Some(0) => Outlook::First {
+                until_ms: self.next_due()?,
+            },
             _ => Outlook::Behind {
                 key: rank.map_or(last, |_| first).0.to_vec(),
                 unserved: (supply > 0).then_some(first.1),
@@ -183,12 +179,9 @@ impl<K: Keys> Queue<K> {
         })
     }
 
-    fn next_time(&self, index: &str) -> Result<Option<u64>, K::Error> {
-        let later = self.layout.directory(index);
-        let first = self.keys.first(&later, 1, i64::MAX)?;
-        let time = first
-            .first()
-            .map(|(key, _)| self.layout.time_in(index, key).0);
+    fn next_due(&self) -> Result<Option<u64>, K::Error> {
+        let first = self.keys.first(&self.layout.directory(DUE), 1, i64::MAX)?;
+        let time = first.first().map(|(key, _)| self.layout.due_of(key).0);
         Ok(time.filter(|time| *time > self.now_ms))
     }
 }

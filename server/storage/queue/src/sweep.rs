@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_proto::queue::NO_CONSUMER;
 
-use crate::layout::{CLAIMED, DUE, EXPIRY, OWNERS};
+use crate::layout::{CLAIMED, OWNERS};
 use crate::places::Place;
 use crate::record::Record;
 use crate::settings::Settings;
@@ -31,7 +31,7 @@ impl<K: Keys> Queue<K> {
 
     /// The number of delayed items whose time has come.
     pub(crate) fn due(&self) -> Result<usize, K::Error> {
-        self.keys.count(&self.layout.until(DUE, self.now_ms))
+        self.keys.count(&self.layout.due_until(self.now_ms))
     }
 
     /// Whether a sweep would change a key.
@@ -39,8 +39,7 @@ impl<K: Keys> Queue<K> {
     /// # Errors
     /// A read has failed.
     pub fn needs_sweep(&self) -> Result<bool, K::Error> {
-        let expired = self.keys.count(&self.layout.until(EXPIRY, self.now_ms))?;
-        Ok(expired + self.orphans()? + self.due()? > 0)
+        Ok(self.orphans()? + self.due()? > 0)
     }
 }
 
@@ -48,9 +47,9 @@ impl<K: KeysMut> Queue<K> {
     /// Afterwards, any item may move again.
     pub(crate) fn sweep(&mut self, settings: &Settings) -> Result<(), K::Error> {
         self.recover(settings)?;
-        let (due, mut bytes) = (self.layout.until(DUE, self.now_ms), 0);
+        let (due, mut bytes) = (self.layout.due_until(self.now_ms), 0);
         for (entry, _) in self.keys.first(&due, MAX_MOVED, i64::MAX)? {
-            let (time, id) = self.layout.time_in(DUE, &entry);
+            let (time, id) = self.layout.due_of(&entry);
             if let Some(mut record) = self.read(id, &Place::Delayed(time))? {
                 self.file(&mut record, Some(&Place::Delayed(time)), &Place::Ready);
                 bytes += record.value.len();
@@ -60,7 +59,6 @@ impl<K: KeysMut> Queue<K> {
                 break;
             }
         }
-        self.forget(MAX_MOVED)?;
         self.settle();
         Ok(())
     }

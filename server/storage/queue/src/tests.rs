@@ -104,10 +104,11 @@ impl Model {
                 .idempotency_key
                 .as_ref()
                 .and_then(|key| self.keys.get(key));
-            assert_eq!(
-                receipt.is_added,
-                used.is_none_or(|at| now - at >= 3_600_000)
-            );
+            match used.map(|at| now - at) {
+                Some(..3_600_000) => assert!(!receipt.is_added),
+                Some(3_660_000..) | None => assert!(receipt.is_added),
+                Some(_) => {}
+            }
             if receipt.is_added {
                 self.keys.extend(item.idempotency_key.map(|key| (key, now)));
                 let due = (item.delay_ms > 0).then_some(now + item.delay_ms);
@@ -312,15 +313,15 @@ fn random_histories_match_the_model_and_leave_nothing_behind() {
                 5..14 => model.round(rng),
                 14 => model.die(),
                 15..17 => model.control(rng),
-                17 => model.store.now_ms += 1_000_000,
-                _ => model.store.now_ms += 500,
+                17 => model.store.pass(1_000_000),
+                _ => model.store.pass(500),
             }
             model.compare();
         }
         (0..3).for_each(|_| model.die());
         model.store.apply(control(Control::Resume, ""));
         assert_eq!(model.listed(), Vec::from_iter(model.items.keys().cloned()));
-        model.store.now_ms += 3_600_000;
+        model.store.pass(3_660_000);
         model.store.apply(control(Control::Purge, ""));
         assert_eq!(
             model.store.keys(),
@@ -339,6 +340,50 @@ fn values(texts: impl IntoIterator<Item = String>) -> Action {
         items: texts.into_iter().map(item).collect(),
         ..QueuePut::default()
     })
+}
+
+#[test]
+fn a_put_is_added_once_although_the_leaders_clock_steps() {
+    let put = |sender, key: Option<&str>| {
+        let items = vec![NewQueueItem {
+            idempotency_key: key.map(str::to_owned),
+            ..NewQueueItem::default()
+        }];
+        Action::Put(QueuePut {
+            sender,
+            sequence: 1,
+            items,
+        })
+    };
+    let mut store = Memory::default();
+    let first = store.apply(put(1, None)).receipts;
+    assert!(store.apply(put(2, Some("k"))).receipts[0].is_added);
+    store.now_ms += 50_000_000;
+    store.apply(control(Control::Sweep, ""));
+    assert_eq!(store.apply(put(1, None)).receipts, first);
+    assert!(!store.apply(put(3, Some("k"))).receipts[0].is_added);
+
+    // A step back does not prolong a key.
+    assert!(store.apply(put(4, Some("l"))).receipts[0].is_added);
+    store.now_ms = 0;
+    store.pass(3_660_000);
+    assert!(store.apply(put(5, Some("l"))).receipts[0].is_added);
+}
+
+#[test]
+fn notes_share_leases_up_to_a_size() {
+    let mut store = Memory::default();
+    for put in 0..10 {
+        let item = |index| NewQueueItem {
+            idempotency_key: Some(format!("{put}-{index}")),
+            ..NewQueueItem::default()
+        };
+        store.apply(Action::Put(QueuePut {
+            items: (0..900).map(item).collect(),
+            ..QueuePut::default()
+        }));
+    }
+    assert_eq!(store.shared_ms.len(), 2);
 }
 
 /// A worker with eight lanes dies 300 ms into any item `0`, and is replaced at once. Other items take up to 5 s.

@@ -19,6 +19,9 @@ use crate::store::Store;
 use crate::view::Reader;
 use crate::writing::Writing;
 
+/// Above the ids that members and Consul sessions take. An etcd client may choose any.
+const FIRST_SHARED_LEASE: i64 = 0x71 << 56;
+
 /// One revision of the store, for [`Store::read_queue`].
 pub struct QueueKeys<'a>(&'a Reader<'a>);
 
@@ -133,8 +136,8 @@ impl KeysMut for Changing<'_, '_> {
         self.0.finish_transaction();
     }
 
-    fn has_lease(&self, id: i64) -> bool {
-        self.0.leases.read().contains(id)
+    fn lease_size(&self, id: i64) -> Option<usize> {
+        Some(self.0.leases.read().get(id)?.keys.len())
     }
 
     fn grant(&mut self, id: i64, ttl_seconds: i64) -> bool {
@@ -143,6 +146,16 @@ impl KeysMut for Changing<'_, '_> {
             && self.0.grant_lease(&request, self.1.clone()).is_ok();
         (self.0.operations).add(Counter::LeaseGrants, is_granted.into());
         is_granted
+    }
+
+    fn grant_shared(&mut self, ttl_seconds: i64) -> i64 {
+        let id = FIRST_SHARED_LEASE + self.revision();
+        let mut request = LeaseGrant { id, ttl_seconds };
+        while self.0.grant_lease(&request, None).is_err() {
+            request.id += 1;
+        }
+        (self.0.operations).add(Counter::LeaseGrants, 1);
+        request.id
     }
 }
 

@@ -14,6 +14,8 @@ pub(super) struct Memory {
     pub(super) leases: BTreeSet<i64>,
     pub(super) stated: QueueSettings,
     pub(super) now_ms: u64,
+    /// The time left of each shared lease.
+    pub(super) shared_ms: BTreeMap<i64, u64>,
     revision: i64,
     changed: BTreeSet<Vec<u8>>,
 }
@@ -33,6 +35,17 @@ impl Memory {
         let Ok(outcome) = self.queue().apply(change);
         self.end_revision();
         outcome
+    }
+
+    /// Time passes, on the leader's clock and for the leases.
+    pub(super) fn pass(&mut self, ms: u64) {
+        self.now_ms += ms;
+        for (lease, left) in std::mem::take(&mut self.shared_ms) {
+            match left.saturating_sub(ms) {
+                0 => self.revoke(lease),
+                left => _ = self.shared_ms.insert(lease, left),
+            }
+        }
     }
 
     pub(super) fn revoke(&mut self, lease: i64) {
@@ -99,7 +112,7 @@ impl Keys for &mut Memory {
 
 impl KeysMut for &mut Memory {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>, lease: i64) {
-        assert!(lease == 0 || self.has_lease(lease));
+        assert!(lease == 0 || self.leases.contains(&lease));
         assert!(self.changed.insert(key.clone()), "{}", key.escape_ascii());
         let modified = self.revision();
         let created = self.rows.get(&key).map_or(modified, |row| row.created);
@@ -133,11 +146,18 @@ impl KeysMut for &mut Memory {
         self.end_revision();
     }
 
-    fn has_lease(&self, id: i64) -> bool {
-        self.leases.contains(&id)
+    fn lease_size(&self, id: i64) -> Option<usize> {
+        let keys = self.rows.values().filter(|row| row.lease == id);
+        self.leases.contains(&id).then(|| keys.count())
     }
 
     fn grant(&mut self, id: i64, _: i64) -> bool {
         self.leases.insert(id)
+    }
+
+    fn grant_shared(&mut self, ttl_seconds: i64) -> i64 {
+        let id = (-2 * self.revision()..).find(|&id| self.leases.insert(id));
+        (self.shared_ms).insert(id.unwrap(), ttl_seconds.cast_unsigned() * 1000);
+        id.unwrap()
     }
 }
