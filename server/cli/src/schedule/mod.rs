@@ -26,13 +26,13 @@ Examples:
   quorate schedule status backup
       Show the next run, and the outcome and host of the last ones
   quorate schedule fire backup
-      Run the job now on one of its replicas, and wait for the outcome
+      Run the job now in one of its processes, and wait for the outcome
 
 The SDKs' schedules are the same jobs. If cron or another scheduler starts the command, use 'quorate once'.";
 
 #[derive(Debug, Subcommand)]
 pub enum ScheduleCommand {
-    /// Be a replica of a job: run a command at each scheduled time that no other replica takes
+    /// Join a job: run a command at each scheduled time that no other process takes
     #[command(after_help = replica::HELP)]
     Run(replica::RunArguments),
     /// List the jobs, each with its next run and its last one
@@ -40,7 +40,7 @@ pub enum ScheduleCommand {
         /// Only the jobs whose name starts with this [default: all]
         prefix: Option<String>,
     },
-    /// Show a job's schedule, replicas, next run and last runs; exits with 6 if there is no such job
+    /// Show a job's schedule, processes, next run and last runs; exits with 6 if there is no such job
     Status {
         /// Job name
         name: String,
@@ -48,7 +48,7 @@ pub enum ScheduleCommand {
         #[arg(long, value_name = "COUNT", default_value = "10", value_parser = input::count::<u32>)]
         runs: u32,
     },
-    /// Run a job now on one of its replicas; exits with 1 if the run fails, and with 6 if there is no replica
+    /// Run a job now in one of its processes; exits with 1 if the run fails, and with 6 if the job has no process
     Fire {
         /// Job name
         name: String,
@@ -115,7 +115,7 @@ async fn fire(context: &Context, name: &str, timeout: Option<Duration>) -> Resul
     let (client, printer) = (&context.client, &context.printer);
     if context.call(client.job_status(name, 1)).await?.replicas == 0 {
         let message = format!(
-            "job {name:?} has no replica (not_found): start one with 'quorate schedule run'"
+            "job {name:?} has no process (not_found): start one with 'quorate schedule run'"
         );
         return Err(Failure::new(Exit::NotFound, message));
     }

@@ -1,4 +1,4 @@
-//! `quorate schedule run`: a replica that runs a command at the scheduled times that fall to it.
+//! `quorate schedule run`: a process that runs a command at the scheduled times that fall to it.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -20,19 +20,19 @@ use crate::{Context, Ending, failure, held, seconds, seconds_or_zero};
 pub(super) const HELP: &str = "\
 Examples:
   quorate schedule run backup '30 2 * * mon-fri' --time-zone Europe/London --grace 6h -- ./backup.sh
-      At 02:30 on weekdays; if no replica is up then, as soon as one is, until 08:30
+      At 02:30 on weekdays; if no process of the job is up then, as soon as one is, until 08:30
   quorate schedule run poll 30s --grace 0 -- ./poll.sh
       Twice a minute, and never late
 
 Start the same command on several hosts. It receives QUORATE_SCHEDULE_NAME, the scheduled time in \
 QUORATE_SCHEDULE_TIME, and a fencing token in QUORATE_SCHEDULE_TOKEN. An exit code other than 0 is recorded as the \
-run's error, and the time is not repeated. If the host dies or the run is lost, a replica starts the run again; a lost \
+run's error, and the time is not repeated. If the host dies or the run is lost, another process starts the run again; a lost \
 run's command is terminated as under 'quorate lock'.
 
-A time of day that summer time skips runs right after the gap, and one that it repeats runs once. A replica whose \
+A time of day that summer time skips runs right after the gap, and one that it repeats runs once. A process whose \
 schedule or zone differs from that of the running ones prints a warning, and stands by until they have all stopped.
 
-The replica ends on a signal, which it passes to the command. That run is not recorded as done, so another replica \
+The process ends on a signal, which it passes to the command. That run is not recorded as done, so another process \
 takes it over, and the exit code is the command's, or 1 instead of 0. Between runs, the exit code is 0.";
 
 #[derive(Args, Debug)]
@@ -50,7 +50,7 @@ pub struct RunArguments {
     /// Start a run even while earlier ones go on; otherwise a time that comes during a run counts as missed
     #[arg(long)]
     overlap: bool,
-    /// TTL of a run's lease: how long it takes until another replica takes over if this process dies
+    /// TTL of a run's lease: how long it takes until another process takes over if this one dies
     #[arg(long, value_name = "DURATION", default_value = "60", value_parser = seconds)]
     ttl: Duration,
     #[command(flatten)]
@@ -127,7 +127,7 @@ async fn lane(
             // Another host may be able to run the command.
             Err(cannot_run) => Some(Err(cannot_run)),
         };
-        // Or another lane of this replica would take the run over.
+        // Or another worker of this process would take the run over.
         if exit.is_some() {
             runner.stop();
         }
