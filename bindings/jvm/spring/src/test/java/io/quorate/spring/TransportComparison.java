@@ -36,6 +36,7 @@ import org.springframework.http.client.reactive.ClientHttpConnector;
 import org.springframework.web.client.NoOpResponseErrorHandler;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.reactive.function.BodyInserters;
 import org.springframework.web.reactive.function.client.WebClient;
 import reactor.core.publisher.Mono;
 
@@ -280,7 +281,8 @@ class TransportComparison {
           client
               .method(method)
               .uri(url)
-              .bodyValue(body)
+              // Before JDK 21, an empty buffer ends a chunked body twice (JDK-8308024).
+              .body(body.length == 0 ? BodyInserters.empty() : BodyInserters.fromValue(body))
               .exchangeToMono(response -> Mono.just(response.statusCode().value()))
               .block();
     }
