@@ -104,6 +104,15 @@ def secure(server):
     return User(server, "root")
 
 
+def test_a_namespace_with_a_slash_has_its_own_quota(servers):
+    anyone = User(servers.start("serve"))
+    for namespace, limit in [("team", 0), ("team/a", 1)]:
+        anyone.quorate("quota", "set", "namespace", namespace, "--instances", limit)
+    add = ["persistent", "add", "db", "--namespace", "team/a"]
+    anyone.quorate(*add, "127.0.0.1:1")
+    assert "namespace team/a on instances" in anyone.quorate(*add, "127.0.0.1:2", check=False).stderr
+
+
 def test_a_namespace_without_users_is_limited_in_every_api(servers):
     [agent] = agents(servers, 1, "--enable-v2", *FAST)
     anyone, full = User(agent.server), "namespace default on instances"

@@ -130,9 +130,10 @@ impl Owner {
     }
 }
 
-/// The namespace of a document that is named `DIRECTORY/NAMESPACE ...`.
+/// The namespace of a document that is named `DIRECTORY/NAMESPACE ...`. A namespace can have slashes.
 pub(crate) fn namespace_in(name: &str) -> &str {
-    name.split(['/', ' ']).nth(1).unwrap_or_default()
+    let (_, rest) = name.split_once('/').unwrap_or_default();
+    rest.split(' ').next().unwrap_or_default()
 }
 
 fn allows(
