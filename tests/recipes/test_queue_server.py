@@ -3,6 +3,7 @@
 import json
 import subprocess
 import threading
+import time
 
 import pytest
 import quorate
@@ -190,3 +191,19 @@ def test_one_grant_gives_a_service_its_queue(servers):
         assert (client.queues(), drain(client.queue("orders"), 1)) == (["orders"], [b"a"])
         with pytest.raises(quorate.PermissionDeniedError):
             client.queue("orders2").put("a")
+
+
+def test_queues_share_the_lease_of_their_keys_and_a_user_cannot_replace_it(server):
+    with quorate.Client(server.client) as client:
+
+        def lease_after_put(name):
+            client.queue(name).put("item", idempotency_key="k")
+            [note] = json.loads(
+                server.quorate("get", f"__quorate/queue/{name}/idempotency/k", "--output", "json").stdout
+            )
+            return note["lease"]
+
+        with client.lease(ttl=600) as own:
+            client.put("__quorate/queue-leases/idempotency", str(time.time_ns() // 10**6), lease=own)
+            assert lease_after_put("shared-a") == lease_after_put("shared-b")
+        assert client.queue("shared-a").put("item", idempotency_key="k") is None

@@ -79,12 +79,14 @@ pub trait KeysMut: Keys {
     fn revision(&self) -> i64;
     /// Gives the following changes a later revision than those so far.
     fn next_revision(&mut self);
-    /// The number of a lease's keys; `None` if it does not exist.
-    fn lease_size(&self, id: i64) -> Option<usize>;
+    /// Whether a lease exists.
+    fn has_lease(&self, id: i64) -> bool;
     /// Grants a lease, and returns whether that has succeeded.
     fn grant(&mut self, id: i64, ttl_seconds: i64) -> bool;
     /// Grants a lease that belongs to no user, and returns its id.
     fn grant_shared(&mut self, ttl_seconds: i64) -> i64;
+    /// The number of keys on a row's lease, if that is a shared one, which was granted as the row was written.
+    fn shared_size(&self, row: &Row) -> Option<usize>;
 }
 
 /// One queue of a store, at one time.

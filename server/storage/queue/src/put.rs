@@ -132,7 +132,8 @@ impl<K: KeysMut> Queue<K> {
             let granted = number(&last.value);
             let is_recent =
                 (granted..granted.saturating_add(kind.shared_ms)).contains(&self.now_ms);
-            let size = self.keys.lease_size(last.lease);
+            // A user may have written this key, and must not decide when the notes of others end.
+            let size = self.keys.shared_size(&last);
             if is_recent && size.is_some_and(|size| size < MAX_NOTES_PER_LEASE) {
                 return Ok(last.lease);
             }

@@ -71,7 +71,7 @@ impl<K: KeysMut> Queue<K> {
             return self.repeat(round, &marker);
         }
         let mut outcome = QueueOutcome {
-            has_lease: self.keys.lease_size(round.lease).is_some(),
+            has_lease: self.keys.has_lease(round.lease),
             ..QueueOutcome::default()
         };
         let settings = match self.state(stated)? {

@@ -23,7 +23,7 @@ pub(crate) struct Lease {
     /// Attached keys; ordered, since a revoke deletes in key order.
     pub(crate) keys: BTreeSet<Bytes>,
     /// As [`LeaseRow::holder`].
-    holder: Option<Arc<str>>,
+    pub(crate) holder: Option<Arc<str>>,
 }
 
 /// Every lease.

@@ -19,8 +19,10 @@ use crate::store::Store;
 use crate::view::Reader;
 use crate::writing::Writing;
 
-/// Above the ids that members and Consul sessions take. An etcd client may choose any.
-const FIRST_SHARED_LEASE: i64 = 0x71 << 56;
+/// The first of a revision's 256 ids, above those that members and Consul sessions take. An etcd client may choose any.
+fn first_shared_lease(revision: i64) -> i64 {
+    (0x71 << 56) | ((revision << 8) & ((1 << 56) - 1))
+}
 
 /// One revision of the store, for [`Store::read_queue`].
 pub struct QueueKeys<'a>(&'a Reader<'a>);
@@ -136,8 +138,8 @@ impl KeysMut for Changing<'_, '_> {
         self.0.finish_transaction();
     }
 
-    fn lease_size(&self, id: i64) -> Option<usize> {
-        Some(self.0.leases.read().get(id)?.keys.len())
+    fn has_lease(&self, id: i64) -> bool {
+        self.0.leases.read().contains(id)
     }
 
     fn grant(&mut self, id: i64, ttl_seconds: i64) -> bool {
@@ -149,13 +151,20 @@ impl KeysMut for Changing<'_, '_> {
     }
 
     fn grant_shared(&mut self, ttl_seconds: i64) -> i64 {
-        let id = FIRST_SHARED_LEASE + self.revision();
+        let id = first_shared_lease(self.revision());
         let mut request = LeaseGrant { id, ttl_seconds };
         while self.0.grant_lease(&request, None).is_err() {
             request.id += 1;
         }
         (self.0.operations).add(Counter::LeaseGrants, 1);
         request.id
+    }
+
+    fn shared_size(&self, row: &Row) -> Option<usize> {
+        let leases = self.0.leases.read();
+        let lease = leases.get(row.lease)?;
+        let is_shared = row.lease & !0xff == first_shared_lease(row.modified);
+        (is_shared && lease.holder.is_none()).then_some(lease.keys.len())
     }
 }
 

@@ -112,7 +112,7 @@ impl Keys for &mut Memory {
 
 impl KeysMut for &mut Memory {
     fn put(&mut self, key: Vec<u8>, value: Vec<u8>, lease: i64) {
-        assert!(lease == 0 || self.leases.contains(&lease));
+        assert!(lease == 0 || self.has_lease(lease));
         assert!(self.changed.insert(key.clone()), "{}", key.escape_ascii());
         let modified = self.revision();
         let created = self.rows.get(&key).map_or(modified, |row| row.created);
@@ -146,9 +146,8 @@ impl KeysMut for &mut Memory {
         self.end_revision();
     }
 
-    fn lease_size(&self, id: i64) -> Option<usize> {
-        let keys = self.rows.values().filter(|row| row.lease == id);
-        self.leases.contains(&id).then(|| keys.count())
+    fn has_lease(&self, id: i64) -> bool {
+        self.leases.contains(&id)
     }
 
     fn grant(&mut self, id: i64, _: i64) -> bool {
@@ -159,5 +158,10 @@ impl KeysMut for &mut Memory {
         let id = (-2 * self.revision()..).find(|&id| self.leases.insert(id));
         (self.shared_ms).insert(id.unwrap(), ttl_seconds.cast_unsigned() * 1000);
         id.unwrap()
+    }
+
+    fn shared_size(&self, last: &Row) -> Option<usize> {
+        let keys = self.rows.values().filter(|row| row.lease == last.lease);
+        Some(keys.count())
     }
 }
