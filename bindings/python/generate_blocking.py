@@ -1,7 +1,8 @@
 """Generates the blocking client from the asyncio one: ``_syncNAME.py`` from each ``_asyncNAME.py``.
 
-Every build runs this, and git ignores the results. What only works with tasks is in ``_tasks.py``, and has a
-hand-written counterpart in ``_threads.py``. Comments are lost, so a public attribute needs a docstring, not ``#:``.
+make and pip run this, but maturin alone does not, and git ignores the results. What only works with tasks is in
+``_tasks.py``, and has a hand-written counterpart in ``_threads.py``.
+Comments are lost, so a public attribute needs a docstring, not ``#:``.
 
 The argument is the package's directory; by default, the one beside this.
 """

@@ -48,8 +48,7 @@ impl Wanted {
         self.acquire(inner).await
     }
 
-    /// Fails with `if_busy` where it must not wait.
-    /// Waits in the queue until it is granted.
+    /// Waits in the queue until it is granted, or fails with `if_busy` where it must not wait.
     pub(crate) async fn acquire(&self, inner: &Arc<Inner>) -> Result<Holding, Error> {
         let sharing = self.sharing()?;
         let (name, waits) = (&self.wait.name, self.wait.waits());

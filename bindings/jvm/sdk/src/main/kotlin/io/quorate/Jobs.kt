@@ -69,7 +69,7 @@ public suspend fun Election.awaitRunAsLeader(
 
 /**
  * The suspending form of [WorkQueue.runWorker]. Losing a claim cancels its [job]. Cancelling this
- * cancels all jobs, and returns their items to the queue.
+ * cancels all jobs, and returns their items to the queue. A job that still returns has succeeded.
  */
 public suspend fun WorkQueue.awaitRunWorker(
     options: WorkerOptions = WorkerOptions(),
@@ -78,7 +78,7 @@ public suspend fun WorkQueue.awaitRunWorker(
 
 /**
  * The suspending form of [Schedule.run]. Losing a run cancels its [job]. Cancelling this cancels
- * all jobs, and leaves their times to other replicas.
+ * all jobs, and leaves their times to other processes.
  */
 public suspend fun Schedule.awaitRun(job: suspend (ScheduledRun) -> Unit): Unit =
     runJobs(loop(), job)
