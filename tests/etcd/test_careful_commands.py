@@ -34,6 +34,15 @@ def test_a_person_confirms_a_bulk_deletion_and_a_script_does_not(server, prepare
     server.quorate(*destroy.split())
 
 
+def test_a_script_deletes_from_a_pid_namespace_that_lacks_its_process_group(server):
+    inside = ["unshare", "--user", "--map-root-user", "--pid", "--fork"]
+    if run(*inside, "true", check=False).returncode:
+        pytest.skip("Missing: unprivileged user namespaces")
+    server.quorate("put", "inside/1", "a")
+    run(*inside, QUORATE, "del", "inside/", "--prefix", "--endpoints", server.url)
+    assert server.quorate("get", "inside/1", check=False).returncode == 6
+
+
 def test_a_script_needs_yes_to_push_over_a_hotfix(server, tmp_path):
     (tmp_path / "app.yaml").write_text("limit: 1\n")
     server.quorate("config", "push", tmp_path)

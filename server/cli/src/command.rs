@@ -258,7 +258,9 @@ async fn lost(lease: &mut Option<Lease<'_>>) {
 }
 
 fn is_in_foreground() -> bool {
-    File::open("/dev/tty").is_ok_and(|terminal| tcgetpgrp(terminal) == Ok(getpgrp()))
+    // For a group outside the PID namespace, `tcgetpgrp` fails, and `getpgrp` would panic.
+    let foreground = File::open("/dev/tty").map(tcgetpgrp);
+    matches!(foreground, Ok(Ok(group)) if group == getpgrp())
 }
 
 #[cfg(test)]

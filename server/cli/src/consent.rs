@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, stderr, stdin};
 
 use clap::Args;
 use quorate_server_base::failure::{Exit, Failure};
-use rustix::process::{getpgrp, getpid};
+use rustix::process::{getpid, getpriority_pgrp};
 
 use crate::failed;
 
@@ -44,5 +44,7 @@ impl Consent {
 /// Whether a person has typed the command.
 fn is_typed() -> bool {
     // A script inherits its terminal. Only an interactive shell gives a command a process group of its own.
-    getpgrp() == getpid() && stdin().is_terminal() && stderr().is_terminal()
+    // This asks whether that group exists, because `getpgrp` panics on a group outside the PID namespace.
+    let leads_group = getpriority_pgrp(Some(getpid())).is_ok();
+    leads_group && stdin().is_terminal() && stderr().is_terminal()
 }
