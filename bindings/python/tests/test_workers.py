@@ -198,13 +198,17 @@ def test_a_signal_to_every_process_is_a_stop(site, how, number):
 
 
 @slow
-def test_uwsgi_releases_the_lock_of_a_request_that_it_aborts(site):
+def test_uwsgi_deregisters_when_it_aborts_a_request_and_leaves_the_lock_to_its_ttl(site):
+    """It calls C's `exit`, during which a request on another thread would go on."""
     site.start(*MASTERS["uwsgi"])
     site.workers()
     with closing(http.client.HTTPConnection(site.address)) as connection:
         connection.request("GET", "/hang")
         until("the request hangs", lambda: site.client.range(f"{site.name}/").count == 2)
-        site.stop()
+        site.process.terminate()
+        site.process.wait(60)
+    until("it has left", lambda: not site.listed())
+    assert site.client.range(f"{site.name}/").count == 1
 
 
 @slow

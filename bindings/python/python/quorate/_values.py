@@ -17,7 +17,7 @@ Duration = float | str | timedelta
 InstanceStatus = Literal["up", "starting", "draining", "down"]
 #: The labels of a call. A number counts as its decimal text, and ``None`` as an absent label.
 Labels = Mapping[str, str | int | None]
-#: A request's method, path, baggage and labels, and the values of the headers that a policy names, decoded as Latin-1.
+# A request's method, path, baggage and labels, and the values of the headers that a policy names, decoded as Latin-1.
 Described = tuple[str, str, str, Labels | None, list[str]]
 RemovalReason = Literal[
     "deregistered", "lease_expired", "session_lost", "operator", "moved", "replaced", "unselected"
