@@ -159,7 +159,9 @@ def observe(directory, command, flags, variables, text):
 def compare(directory, *configuration):
     print(*configuration, sep="\n")
     theirs, their_log = observe(directory / "etcd", [ETCD], *configuration)
-    ours, log = observe(directory / "quorate", [QUORATE, "etcd"], *configuration)
+    # Unlike etcd, it needs this for an HTTPS port beyond loopback that admits anyone.
+    insecure = ["env", "QUORATE_INSECURE=true"] if "https://0.0.0.0" in str(configuration) else []
+    ours, log = observe(directory / "quorate", [*insecure, QUORATE, "etcd"], *configuration)
     print(their_log[-1500:], log[-3000:], sep="\n")
     if theirs:
         assert ours == theirs

@@ -129,7 +129,7 @@ def test_every_restored_store_equals_its_original(servers, minio, tmp_path, kind
     options = {"env": env, "timeout": 5 * TIMEOUT}
     for moment, original in points:
         restored = servers.member("serve")
-        restore(location, restored.data, "--to-time", f"{moment:.3f}", *key, **options)
+        restore(location, restored.data, "--to-time", f"{moment:.3f}", "--bump-revision", 0, *key, **options)
         assert content(restored.start().wait()) == original
         restored.kill()
     rehearsed = run(QUORATE, "snapshot", "rehearse", location, "--output=json", *key, **options)
