@@ -193,17 +193,61 @@ def test_one_grant_gives_a_service_its_queue(servers):
             client.queue("orders2").put("a")
 
 
+LAST_LEASE = "__quorate/queue-leases/idempotency"
+
+
+def lease_after_put(client, name):
+    """The lease of the put's idempotency key."""
+    assert client.queue(name).put("item", idempotency_key="k")
+    return client.get(f"__quorate/queue/{name}/idempotency/k").lease
+
+
 def test_queues_share_the_lease_of_their_keys_and_a_user_cannot_replace_it(server):
-    with quorate.Client(server.client) as client:
-
-        def lease_after_put(name):
-            client.queue(name).put("item", idempotency_key="k")
-            [note] = json.loads(
-                server.quorate("get", f"__quorate/queue/{name}/idempotency/k", "--output", "json").stdout
-            )
-            return note["lease"]
-
+    with quorate.Client(server.client, request_timeout=TIMEOUT) as client:
         with client.lease(ttl=600) as own:
-            client.put("__quorate/queue-leases/idempotency", str(time.time_ns() // 10**6), lease=own)
-            assert lease_after_put("shared-a") == lease_after_put("shared-b")
+            client.put(LAST_LEASE, str(time.time_ns() // 10**6), lease=own)
+            assert lease_after_put(client, "shared-a") == lease_after_put(client, "shared-b")
         assert client.queue("shared-a").put("item", idempotency_key="k") is None
+
+
+def test_a_users_lease_is_not_shared_even_with_the_id_of_a_shared_one(servers):
+    server = servers.start("serve", "--bcrypt-cost", "4")
+    for line in "user add root:root", "user grant-role root root", "auth enable":
+        server.etcdctl(*line.split())
+    with quorate.Client(server.client, user="root", password="root", request_timeout=TIMEOUT) as client:
+        shared = lease_after_put(client, "first")
+        # A shared lease has the revision of its grant above the lowest byte.
+        own = shared + (1 << 8)
+        token = json.loads(server.http("/v3/auth/authenticate", '{"name": "root", "password": "root"}')[1])["token"]
+        grant = json.dumps({"ID": own, "TTL": 600})
+        assert server.http("/v3/lease/grant", grant, headers={"authorization": token})[0] == 200
+        server.etcdctl("--user=root:root", "put", f"--lease={own:x}", LAST_LEASE, time.time_ns() // 10**6)
+        assert client.get(LAST_LEASE).mod_revision == own >> 8 & 0xFFFF
+        assert lease_after_put(client, "second") != own
+
+
+def test_a_put_needs_no_free_lease(servers):
+    server = servers.start("serve", "--max-leases", "1")
+    with quorate.Client(server.client, request_timeout=TIMEOUT) as client, client.lease(ttl=600):
+        with pytest.raises(quorate.QuorateError, match="limit"):
+            client.lease(ttl=600)
+        assert lease_after_put(client, "jobs")
+        assert client.queue("jobs").put("item", idempotency_key="k") is None
+
+
+def test_idempotency_keys_and_their_lease_outlast_a_restart_a_restore_and_a_promotion(servers, tmp_path):
+    primary, standby, restored = servers.start("serve"), servers.start("serve"), servers.member("serve")
+    with quorate.Client(primary.client, request_timeout=TIMEOUT) as client:
+        lease = lease_after_put(client, "jobs")
+    run(QUORATE, "mirror", "--from", primary.url, "--to", standby.url, "--once", "--request-timeout", TIMEOUT)
+    standby.quorate("standby", "promote", "--yes")
+    primary.quorate("snapshot", "save", tmp_path / "backup.db")
+    run(QUORATE, "snapshot", "restore", tmp_path / "backup.db", "--data-dir", restored.data)
+    primary.kill()
+    for server in primary.start().wait(), restored.start().wait(), standby:
+        with quorate.Client(server.client, request_timeout=TIMEOUT) as client:
+            queue = client.queue("jobs")
+            assert (queue.put("item", idempotency_key="k"), counts(queue)) == (None, (1, 0, 0, 0))
+            assert json.loads(server.etcdctl("lease", "timetolive", f"{lease:x}", "-w", "json").stdout)["ttl"] > 3000
+            server.etcdctl("lease", "revoke", f"{lease:x}")
+            assert lease_after_put(client, "jobs") != lease
