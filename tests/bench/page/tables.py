@@ -74,8 +74,9 @@ HEADLINE = [
     ),
 ]
 #: The README's last row is one on which Quorate loses. Each run prints the figures of these candidates.
-LOSS = "list"
+LOSS = "queue"
 LOSSES = {
+    "queue": ("the same with one worker, 1 at a time", "one worker, 1 at a time", "", "BullMQ on Redis"),
     "python-cpu": ("a Python consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Python", " µs"),
     "node-cpu": ("a Node.js consumer's CPU per change (one member, 2,000 instances)", f"{CHANGE}: Node.js", " µs"),
     "node-event": (
