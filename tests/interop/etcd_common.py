@@ -25,6 +25,8 @@ EXCLUDED = Path(__file__).with_name("etcd_excluded.txt")
 # The PID namespace ends the servers that a crashed test leaves behind.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"]
 WITH_LOOPBACK = ["sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+# This test serves HTTPS on 0.0.0.0 without authentication, which Quorate refuses by default.
+VARIABLES = {"TestEtcdTLSVersion": {"QUORATE_INSECURE": "true"}}
 
 
 def read_reasons(path):
@@ -73,7 +75,7 @@ def run_test(arguments, test, excluded):
         for tool in ("etcdctl", "etcdutl"):
             (work / tool).symlink_to(arguments.etcd_dir / tool)
         # etcd's tests choose the environment of their servers.
-        variables = " ".join(f"{name}={value}" for name, value in SMALL_LOG.items())
+        variables = " ".join(f"{name}={value}" for name, value in (SMALL_LOG | VARIABLES.get(test, {})).items())
         (work / "etcd").write_text(f'#!/bin/sh\n{variables} exec {shlex.quote(str(arguments.quorate))} etcd "$@"\n')
         (work / "etcd").chmod(0o755)
         command = [arguments.program, "-bin-dir", work, "-test.v", "-test.timeout", arguments.timeout]
