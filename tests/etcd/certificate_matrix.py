@@ -161,11 +161,10 @@ CASES = {
     **{f"key-{key}": case(BOTH, key=key) for key in ("P-384", "P-521", "ed25519", "rsa1024", "rsa2048", "rsa2560")},
     "key-rsa4096": case(BOTH, key="rsa4096"),
     "key-rsa4608": case(BOTH, key="rsa4608"),
-    # With more than two primes, a debug build signs too slowly for the handshake's timeout.
-    "key-rsa8192": case(BOTH, key="rsa8192"),
+    "key-rsa8192": case(BOTH, key="rsa8192:primes:5"),
     "key-rsa-exponent-3": case(BOTH, key="rsa2048:pubexp:3"),
     "key-rsa-3-primes": case(BOTH, key="rsa2048:primes:3"),
-    "key-rsa8256": case(NEITHER, key="rsa8256"),
+    "key-rsa8256": case(NEITHER, key="rsa8256:primes:5"),
     **{f"key-{key}": case(NEITHER, key=key) for key in ("P-224", "secp256k1", "ed448")},
     **{
         f"ca-{key}-{digest}": case(BOTH, ca_key=key, digest=digest)

@@ -12,8 +12,6 @@ HOUR = 3600
 SERVER_AUTH, CLIENT_AUTH, ANY_USAGE = "1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2", "2.5.29.37.0"
 ANY_POLICY = "2.5.29.32.0"
 NULL, TRUE = b"\x05\x00", b"\x01\x01\xff"
-#: A search for primes of this size can take minutes.
-PRIMES = {"rsa8192": ((6 << 4093) + 3389, (7 << 4093) + 135), "rsa8256": ((6 << 4125) + 9295, (7 << 4125) + 2963)}
 
 
 def openssl(*arguments, stdin=b""):
@@ -45,12 +43,6 @@ def oid(text):
 
 def pem(label, body):
     return f"-----BEGIN {label}-----\n{base64.encodebytes(body).decode()}-----END {label}-----\n"
-
-
-def rsa_key(p, q, e=65537):
-    d = pow(e, -1, (p - 1) * (q - 1))
-    numbers = 0, p * q, e, d, p, q, d % (p - 1), d % (q - 1), pow(q, -1, p)
-    return pem("RSA PRIVATE KEY", seq(*map(integer, numbers)))
 
 
 def extension(identifier, value, critical=False):
@@ -164,10 +156,7 @@ class Pki:
                 algorithm, options = (kind, []) if kind.startswith("ed") else ("EC", [f"ec_paramgen_curve:{kind}"])
             path = self.directory / f"key-{len(self.keys)}.pem"
             options = [part for option in options for part in ("-pkeyopt", option)]
-            if kind in PRIMES:
-                openssl("pkey", "-out", path, stdin=rsa_key(*PRIMES[kind]).encode())
-            else:
-                openssl("genpkey", "-algorithm", algorithm, *options, "-out", path)
+            openssl("genpkey", "-algorithm", algorithm, *options, "-out", path)
             self.keys[kind, holder] = Key(kind, path, openssl("pkey", "-in", path, "-pubout", "-outform", "DER"))
         return self.keys[kind, holder]
 
