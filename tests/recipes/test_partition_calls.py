@@ -4,7 +4,7 @@ import socket
 import sys
 import threading
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import httpx
 import quorate
@@ -44,7 +44,7 @@ def test_the_carts_lose_no_post_in_a_join_and_a_stop(servers):
         before = added.copy()
         until("more calls", lambda: all(added[user] > before[user] + 1 for user in "abcdefgh") or callers[0].done())
 
-    with quorate.Client(server.client) as client, ThreadPoolExecutor() as pool:
+    with quorate.Client(server.client) as client, ThreadPoolExecutor(5) as pool:
         client.discover("carts")
         first, address = start()
         await_shares(64)
@@ -52,15 +52,20 @@ def test_the_carts_lose_no_post_in_a_join_and_a_stop(servers):
         callers = [pool.submit(call, users) for users in ("ab", "cd", "ef", "gh")]
         try:
             await_calls()
-            start()
+            _, second = start()
             await_shares(32, 32)
             await_calls()
+            # As in a slow handover, this call is at the next owner long before its partition.
+            user = next(user for user in "ijklmnop" if client.pick("carts", hash=user).address == address)
+            early = pool.submit(httpx.post, f"http://{second}/carts/{user}", timeout=TIMEOUT)
+            assert wait([early], timeout=1.5).not_done
             # uvicorn closes its port at once, and ends the lifespan only after this unfinished request.
             with socket.create_connection(address.split(":")) as slow:
                 slow.sendall(b"POST /carts/slow HTTP/1.1\r\nHost: carts\r\nContent-Length: 1\r\n\r\n")
                 first.process.terminate()
                 await_shares(64)
             first.process.wait(TIMEOUT)
+            assert early.result().raise_for_status().json() == 1
             await_calls()
         finally:
             done.set()
