@@ -132,18 +132,21 @@ pub enum Found<T> {
 }
 
 /// Looks for a server to take the place of a suspect, with new connections to the suspect's address and to `others`. A
-/// single address may be a load balancer's, so it is tried repeatedly. `None` means that the suspect stays.
+/// single address may be a load balancer's, so it is tried repeatedly, each time `pause` later than otherwise. `None`
+/// means that the suspect stays.
 pub async fn search<A: Clone, T, F: Future<Output = Found<T>>>(
     suspect: A,
     others: impl IntoIterator<Item = A>,
+    pause: Duration,
     connect: impl Fn(A) -> F,
 ) -> Option<T> {
     let addresses = [suspect.clone()].into_iter().chain(others);
-    let addresses = addresses.chain([suspect.clone(), suspect]);
+    let addresses = addresses.map(|address| (address, Duration::ZERO));
+    let addresses = addresses.chain([(suspect.clone(), pause), (suspect, 2 * pause)]);
     let connect = &connect;
-    let attempt = |(address, number): (A, u32)| async move {
+    let attempt = |((address, pause), number): ((A, Duration), u32)| async move {
         // The first two start together.
-        sleep(MIN_TIMEOUT * number.saturating_sub(1)).await;
+        sleep(pause + MIN_TIMEOUT * number.saturating_sub(1)).await;
         let began = Instant::now();
         let found = connect(address).await;
         if matches!(found, Found::Other(_)) {
@@ -206,8 +209,21 @@ mod tests {
                     _ => Found::Other(name),
                 }
             };
-            let found = search(("a", suspect), others, connect).await;
+            let found = search(("a", suspect), others, Duration::ZERO, connect).await;
             assert_eq!((found, began.elapsed()), (expected, millis * MS));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_delays_only_the_repeated_connections() {
+        let (began, starts) = (Instant::now(), std::cell::RefCell::new(Vec::new()));
+        let connect = |name| {
+            let millis = began.elapsed().as_millis();
+            starts.borrow_mut().push((name, millis));
+            async { Found::<()>::Nothing }
+        };
+        search("a", ["b"], 1_000 * MS, connect).await;
+        let expected = [("a", 0), ("b", 0), ("a", 1_250), ("a", 2_500)];
+        assert_eq!(starts.into_inner(), expected);
     }
 }

@@ -166,10 +166,11 @@ impl Connection {
         dialer.as_ref().map_err(failure)
     }
 
-    /// A client's builder with the endpoints, their backup and the timeout.
+    /// A client's builder with the endpoints, their backup and the timeout. A long one also allows for slow handshakes.
     fn builder(&self) -> quorate::Builder {
         let builder = Client::builder()
             .endpoints(self.endpoints.clone())
+            .connect_timeout(quorate::Builder::CONNECT_TIMEOUT.max(self.request_timeout / 4))
             .request_timeout(self.request_timeout);
         self.backup.apply(builder, &self.endpoints)
     }

@@ -28,6 +28,8 @@ const PROBE_AFTER: Duration = Duration::from_millis(250);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// A slower response has met an outage, and does not predict the next one.
 const MAX_SAMPLE: Duration = Duration::from_secs(1);
+/// A connection may open slowly because its server is busy with handshakes. More of them at once would keep it from ever opening.
+const REOPEN_PAUSE: Duration = Duration::from_secs(1);
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Held by each call and stream that waits for a connection's server.
@@ -208,6 +210,7 @@ impl Monitor {
             }
         };
         let others = self.servers.others(&self.target);
-        Box::pin(probe::search(self.target.clone(), others, connect)).await
+        let pause = suspect.map_or(REOPEN_PAUSE, |_| Duration::ZERO);
+        Box::pin(probe::search(self.target.clone(), others, pause, connect)).await
     }
 }

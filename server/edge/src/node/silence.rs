@@ -79,5 +79,5 @@ async fn search(
         .alternatives(status, via)
         .into_iter()
         .filter(|url| url != via);
-    probe::search(via.to_owned(), others, connect).await
+    probe::search(via.to_owned(), others, Duration::ZERO, connect).await
 }
