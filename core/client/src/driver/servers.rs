@@ -15,7 +15,7 @@ use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use quorate_proto::v1;
 use quorate_types::Error;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -29,7 +29,7 @@ use super::dialer::{self, Dialer};
 use super::installation::Installation;
 use super::now;
 use super::reachability::Reachability;
-use super::silence::Monitor;
+use super::silence::{Monitor, SEARCHES_PER_ADDRESS};
 use super::socket::{Socket, Target};
 use super::transport::Transport;
 use crate::builder::Options;
@@ -487,6 +487,7 @@ impl Server {
             connector: options
                 .dialer
                 .connector(options.connect_timeout, options.route.clone()),
+            searches: Arc::new(Semaphore::new(SEARCHES_PER_ADDRESS)),
         };
         Ok(Self {
             target: Arc::new(target),

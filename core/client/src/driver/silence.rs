@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use antidote::Mutex;
+use futures::FutureExt;
 use quorate_proto::probe::{
     self, Advice, Description, Found, MIN_INTERVAL, MIN_TIMEOUT, ResponseTimes,
 };
@@ -30,6 +31,9 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 const MAX_SAMPLE: Duration = Duration::from_secs(1);
 /// A connection may open slowly because its server is busy with handshakes. More of them at once would keep it from ever opening.
 const REOPEN_PAUSE: Duration = Duration::from_secs(1);
+/// The most connections that all of a client's searches have on their way to one address. On a slow network every new
+/// connection starts a search, and their traffic would keep the network slow.
+pub(super) const SEARCHES_PER_ADDRESS: usize = 3;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Held by each call and stream that waits for a connection's server.
@@ -196,9 +200,11 @@ impl Monitor {
 
     async fn search(&self, suspect: Option<Description>) -> Option<(Arc<Target>, Socket)> {
         let connect = |target: Arc<Target>| async move {
-            // The task outlives an early decision, because servers count an abandoned handshake as a failure.
+            let place = target.searches.clone().acquire_owned().await;
             let connecting = self.installation.clone().connect(target.clone());
-            let Ok(Ok(Ok(socket))) = tokio::spawn(timeout(SEARCH_TIMEOUT, connecting)).await else {
+            // The task outlives an early decision, because servers count an abandoned handshake as a failure.
+            let task = timeout(SEARCH_TIMEOUT, connecting).inspect(|_| drop(place));
+            let Ok(Ok(Ok(socket))) = tokio::spawn(task).await else {
                 return Found::Nothing;
             };
             let has_same_address = Arc::ptr_eq(&target, &self.target);

@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use quorate_proto::probe::{self, Description};
 use quorate_tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard, WaitForCancellationFutureOwned};
 use tonic::Status;
 use tonic::codegen::Service;
@@ -28,6 +29,8 @@ pub(super) struct Target {
     pub(super) address: String,
     pub(super) endpoint: Endpoint,
     pub(super) connector: Connector,
+    /// Has a permit for each connection that a search for another server may open.
+    pub(super) searches: Arc<Semaphore>,
 }
 
 #[derive(Clone, Debug)]

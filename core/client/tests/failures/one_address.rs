@@ -1,7 +1,7 @@
 //! A client whose only address is a load balancer, and whose first connection leads to a server that does not work.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{FutureExt, StreamExt, stream};
 use quorate::Client;
@@ -85,6 +85,22 @@ async fn a_write_that_was_not_sent_leaves_a_silent_connection() {
     let builder = builder(&[address]).request_timeout(Duration::from_secs(8));
     builder.build().unwrap().put("k", "v").await.unwrap();
     assert_eq!(Counts::of(&working.counts.put), 1);
+}
+
+#[tokio::test]
+async fn connections_that_hang_do_not_multiply() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let builder = builder(&[silent.local_addr().unwrap()]);
+    let client = builder.request_timeout(Duration::from_millis(1_200));
+    let (client, began) = (client.build().unwrap(), Instant::now());
+    for _ in 0..5 {
+        client.get("k").await.unwrap_err();
+    }
+    silent.set_nonblocking(true).unwrap();
+    let opened = silent.incoming().take_while(Result::is_ok).count() as u64;
+    // Each failure replaces the connection. All searches for another server share three more, which hang for 10 s.
+    let most = 1 + client.metrics().server_failures + 3 * (1 + began.elapsed().as_secs() / 10);
+    assert!((5..=most).contains(&opened), "{opened} of at most {most}");
 }
 
 #[tokio::test]
