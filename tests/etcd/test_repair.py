@@ -258,9 +258,11 @@ def test_with_passwords_and_an_open_peer_port_only_root_replaces_a_member(server
     damaged.stop()
     DAMAGE["log header"](damaged.data)
     damaged.start().until("it waits", lambda: "only root can replace" in damaged.output())
+    # These are the steps of that message.
+    damaged.stop()
     first.etcdctl("--user=root:pw", "member", "remove", old)
     first.etcdctl("--user=root:pw", "member", "add", damaged.name, "--peer-urls", damaged.peer_url)
-    assert "kept" in etcdctl(damaged.wait(), "--user=root:pw", "get", "key")
+    assert "kept" in etcdctl(damaged.start().wait(), "--user=root:pw", "get", "key")
 
 
 def test_a_server_with_the_address_of_a_running_member_does_not_remove_it(servers):
