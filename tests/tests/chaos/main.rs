@@ -121,6 +121,8 @@ async fn promises_are_kept_under_fire() -> Result<()> {
         pki.is_some(),
     )
     .await;
+    // The result is printed only after the runtime has shut down, which a stuck task can prevent.
+    let outcome = outcome.inspect_err(|error| println!("{error:#}"));
     outcome.with_context(|| {
         let logs: Vec<String> = cluster.members().iter().map(Server::log).collect();
         let logs = logs.join("\n---\n");
