@@ -50,9 +50,11 @@ def leave_room(server, free):
 
 def hold_defragmentation(server, store):
     """Starts one, whose syncs hang until the next `delay_syncs`."""
-    delay_syncs(server, -1)
+    # Only slow at first, because a hung checkpoint would keep it from starting.
+    delay_syncs(server, 1000)
     running = store.start_defragmentation()
     server.until("it has a new file", lambda: any(seen_by(server, server.data).glob("store/unfinished-*")))
+    delay_syncs(server, -1)
     return running
 
 
