@@ -23,17 +23,19 @@ def members(module_servers):
     return voter, sorted([voter, *others], key=lambda one: int(one.ready()["member_id"], 16))
 
 
-def requests_of(member):
-    """Its requests to all peers that are neither Raft's nor the registry's."""
-    pattern = r'^quorate_peer_round_trip_seconds_count{.*kind="other".*} (\d+)'
-    return sum(map(int, re.findall(pattern, member.http("/metrics")[1], re.MULTILINE)))
+def requests_of(member, voter):
+    """Its requests other than appends and the registry's, but none to the voter: each late heartbeat adds a probe."""
+    pattern = r'^quorate_peer_round_trip_seconds_count{.*peer="([^"]*)".*kind="other".*} (\d+)'
+    counts = dict(re.findall(pattern, member.http("/metrics")[1], re.MULTILINE))
+    del counts[voter.name]
+    return sum(map(int, counts.values()))
 
 
-def rate_of(member, seconds):
-    """Requests per second. A loaded machine only lowers it."""
-    began, before = time.monotonic(), requests_of(member)
+def rate_of(member, voter, seconds):
+    """Requests per second to the average peer."""
+    began, before = time.monotonic(), requests_of(member, voter)
     time.sleep(seconds)
-    return (requests_of(member) - before) / (time.monotonic() - began)
+    return (requests_of(member, voter) - before) / (time.monotonic() - began) / (SIZE - 2)
 
 
 def last_non_voter(members):
@@ -54,11 +56,11 @@ def test_statistics_are_complete_with_fewer_keepalives(members):
             return not found.get("partial") and [row for one in found["services"] for row in one["rows"]]
 
         until("the statistics are complete", is_complete, timeout=120)
-        rate = rate_of(observer, 20)
-        print(f"\nwith a session: {rate:.1f} requests per second")
+        rate = rate_of(observer, voter, 42)
+        print(f"\nwith a session: {rate:.3f} requests per second and peer")
         assert is_complete()
-        # A small cluster's pace would be 5.25: every 4 s to each idle peer, and every second to the replica.
-        assert rate < 4.8
+        # One every 5 s makes at most nine. A small cluster sends one every 4 s, and so at least ten.
+        assert 0 < rate < 9.5 / 42
 
 
 def test_quotas_are_exchanged_through_one_member_and_survive_its_loss(members):
@@ -78,12 +80,12 @@ def test_quotas_are_exchanged_through_one_member_and_survive_its_loss(members):
     assert [register(one, port) for port, one in enumerate((by_id[0], by_id[5], observer), 1)] == [200] * 3
     until_all_count(by_id, 3)
     assert register(by_id[7], 4) == 429
-    rate = rate_of(observer, 4)
-    print(f"\nwith a quota: {rate:.1f} requests per second")
-    assert rate < SIZE / 2
+    rate = rate_of(observer, voter, 4)
+    print(f"\nwith a quota: {rate:.3f} requests per second and peer")
+    assert rate < 0.5
 
     # The other members hear of no instance at a collector that is lost.
     by_id[0].kill()
     until_all_count(by_id[1:], 2)
     # This also counts the registry's attempts to reach the lost member through others.
-    assert rate_of(observer, 4) < SIZE / 2
+    assert rate_of(observer, voter, 4) < 0.5
