@@ -170,7 +170,7 @@ def test_the_slow_files_of_a_suite_run_once(project):
         assert (project.root / "target/ran").read_text() == ran
 
 
-@pytest.mark.parametrize(("load", "at_once"), [("waits", 4), ("computes", 2)])
+@pytest.mark.parametrize(("load", "at_once"), [("waits", 4), ("computes", 2), ("saturates", 1)])
 def test_parts_overlap_and_share_a_build(project, load, at_once):
     others = f"until [ $$(grep -c + target/log) -ge {at_once} ]; do sleep 0.01; done"
     meet = f"echo + >>target/log; {others}; echo - >>target/log"

@@ -10,8 +10,8 @@ TIERS = ("test", "ci", "verify", "search", "request", "named")
 #: The sections that list builds, in the order in which they are made.
 STAGES = ("first builds", "cargo builds", "other builds")
 #: The share of the runner's slots that a part takes.
-SLOTS = {"waits": 1, "computes": 2}
-HEADER = re.compile(rf"([^{{]+)(?:{{(.+)}})?: ({'|'.join(TIERS)}), (waits|computes), (.+)")
+SLOTS = {"waits": 1, "computes": 2, "saturates": 4}
+HEADER = re.compile(rf"([^{{]+)(?:{{(.+)}})?: ({'|'.join(TIERS)}), ({'|'.join(SLOTS)}), (.+)")
 SEPARATOR = "\x1e"
 
 
@@ -54,7 +54,7 @@ class Manifest:
         self.parts: list[Part] = []
         for header in (header for header in file.sections() if header not in ("variables", *STAGES)):
             if not (found := HEADER.fullmatch(header)):
-                raise SystemExit(f"tests/parts.ini: [{header}] is not [NAME: TIER, waits or computes, SUBJECTS]")
+                raise SystemExit(f"tests/parts.ini: [{header}] is not [NAME: TIER, LOAD, SUBJECTS]")
             name, stems, tier, load, subjects = found.groups("")
             for stem in (self.expand([stems])[0] if "$" in stems else stems).split() or [""]:
                 fields = {key: text.replace("$*", stem) for key, text in file[header].items()}

@@ -69,7 +69,7 @@ class Schedule:
             # Two runs of Maven at once can damage the local repository.
             if part.maven and (self.pending or any(other.maven for other in active)):
                 continue
-            if part.slots + sum(other.slots for other in active) > self.slots:
+            if active and part.slots + sum(other.slots for other in active) > self.slots:
                 break
             active.append(part)
             timeout = float(os.environ.get("TEST_TIMEOUT") or part.timeout)
