@@ -79,7 +79,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seeds", nargs="+", type=seeds, help="a seed, or a range without its end: 7, 0..300, L3, J0..9")
     parser.add_argument("--build", type=Path, default=ROOT, help="the built checkout to test (default: this one)")
-    parser.add_argument("--jobs", type=int, default=3, help=f"clusters at a time, for {GROUP} seeds each (default: 3)")
+    # Each needs about one core. Starved workers miss the judges' deadlines.
+    parser.add_argument("--jobs", type=int, default=2, help=f"clusters at a time, for {GROUP} seeds each (default: 2)")
     parser.add_argument("--directory", type=Path, default=ROOT / "target/holders", help="for failing scenarios")
     parser.add_argument("--keep", action="store_true", help="also keep the steps and logs of scenarios that pass")
     parser.add_argument("--list", action="store_true", help="print the scenarios instead of running them")
