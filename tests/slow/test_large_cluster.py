@@ -23,19 +23,18 @@ def members(module_servers):
     return voter, sorted([voter, *others], key=lambda one: int(one.ready()["member_id"], 16))
 
 
-def requests_of(member, voter):
-    """Its requests other than appends and the registry's, but none to the voter: each late heartbeat adds a probe."""
+def requests_of(member, without):
+    """Its requests other than appends and the registry's, to all peers but the one of this name."""
     pattern = r'^quorate_peer_round_trip_seconds_count{.*peer="([^"]*)".*kind="other".*} (\d+)'
-    counts = dict(re.findall(pattern, member.http("/metrics")[1], re.MULTILINE))
-    del counts[voter.name]
-    return sum(map(int, counts.values()))
+    counts = re.findall(pattern, member.http("/metrics")[1], re.MULTILINE)
+    return sum(int(count) for peer, count in counts if peer != without)
 
 
-def rate_of(member, voter, seconds):
-    """Requests per second to the average peer."""
-    began, before = time.monotonic(), requests_of(member, voter)
+def rate_of(member, seconds, without=None):
+    """Requests per second."""
+    began, before = time.monotonic(), requests_of(member, without)
     time.sleep(seconds)
-    return (requests_of(member, voter) - before) / (time.monotonic() - began) / (SIZE - 2)
+    return (requests_of(member, without) - before) / (time.monotonic() - began)
 
 
 def last_non_voter(members):
@@ -56,7 +55,8 @@ def test_statistics_are_complete_with_fewer_keepalives(members):
             return not found.get("partial") and [row for one in found["services"] for row in one["rows"]]
 
         until("the statistics are complete", is_complete, timeout=120)
-        rate = rate_of(observer, voter, 42)
+        # Each late heartbeat adds a probe of the voter.
+        rate = rate_of(observer, 42, without=voter.name) / (SIZE - 2)
         print(f"\nwith a session: {rate:.3f} requests per second and peer")
         assert is_complete()
         # One every 5 s makes at most nine. A small cluster sends one every 4 s, and so at least ten.
@@ -80,12 +80,12 @@ def test_quotas_are_exchanged_through_one_member_and_survive_its_loss(members):
     assert [register(one, port) for port, one in enumerate((by_id[0], by_id[5], observer), 1)] == [200] * 3
     until_all_count(by_id, 3)
     assert register(by_id[7], 4) == 429
-    rate = rate_of(observer, voter, 4)
-    print(f"\nwith a quota: {rate:.3f} requests per second and peer")
-    assert rate < 0.5
+    rate = rate_of(observer, 4)
+    print(f"\nwith a quota: {rate:.1f} requests per second")
+    assert rate < SIZE / 2
 
     # The other members hear of no instance at a collector that is lost.
     by_id[0].kill()
     until_all_count(by_id[1:], 2)
     # This also counts the registry's attempts to reach the lost member through others.
-    assert rate_of(observer, voter, 4) < 0.5
+    assert rate_of(observer, 4) < SIZE / 2
