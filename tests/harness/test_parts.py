@@ -173,7 +173,8 @@ def test_the_slow_files_of_a_suite_run_once(project):
 @pytest.mark.parametrize(("load", "at_once"), [("waits", 4), ("computes", 2), ("saturates", 1)])
 def test_parts_overlap_and_share_a_build(project, load, at_once):
     others = f"until [ $$(grep -c + target/log) -ge {at_once} ]; do sleep 0.01; done"
-    meet = f"echo + >>target/log; {others}; echo - >>target/log"
+    # The pause gives one part too many the time to start.
+    meet = f"echo + >>target/log; {others}; sleep 0.3; echo - >>target/log"
     project.parts(dict.fromkeys("abcdef", "needs = library"), load, **dict.fromkeys("abcdef", meet))
     assert set(project.verify("TEST_TIMEOUT=60").values()) == {"passed"}
     events = (project.root / "target/log").read_text().split()
